@@ -25,9 +25,10 @@ def has_option_u() -> bool:
 
 
 def is_inner_pipe(info: os.stat_result) -> bool:
-    """Reports whether a file is known to be a pipe other than the worker's output, which the leader of the process group has."""
+    """Reports whether a file is known to be a pipe other than the worker's outputs, which the leader of the process group has."""
     try:
-        return stat.S_ISFIFO(info.st_mode) and not os.path.samestat(info, os.stat(f"/proc/{os.getpgrp()}/fd/1"))
+        outputs = (os.stat(f"/proc/{os.getpgrp()}/fd/{fd}") for fd in (1, 2))
+        return stat.S_ISFIFO(info.st_mode) and not any(os.path.samestat(info, output) for output in outputs)
     except (OSError, AttributeError):  # the leader has exited, or the system is not Linux
         return False
 

@@ -111,6 +111,7 @@ func TestFrequentOutput(t *testing.T) {
 		isBuffered    bool
 	}{
 		"the worker's output":         {script: direct},
+		"the worker's error output":   {script: `exec >/dev/null; ("$0" -c "$1" >&2); :`},
 		"inner pipe":                  {script: piped, isBuffered: true},
 		"inner pipe, slow output":     {script: piped, seconds: 2},
 		"the program's own setting":   {script: piped, setup: "sys.stdout.reconfigure(line_buffering=True)"},
