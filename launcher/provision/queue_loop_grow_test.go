@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,5 +22,27 @@ func TestOrderHasSizeOfPilots(t *testing.T) {
 	}
 	if diff := cmp.Diff(wire.GrowSizes{Cores: 2, Each: 4, UsesAllCores: true}, o.Sizes); diff != "" {
 		t.Errorf("sizes (-want +got):\n%s", diff)
+	}
+}
+
+// A successor may start while its predecessor runs, and would then exceed an administrator's limit on pilots.
+func TestLimitedSiteGetsNoEarlySuccessors(t *testing.T) {
+	for name, c := range map[string]struct {
+		maxPilots                int
+		onlyLarge, hasSuccessors bool
+	}{
+		"no limit":                   {hasSuccessors: true},
+		"limit on the head node":     {maxPilots: 2},
+		"limit on the compute nodes": {onlyLarge: true},
+	} {
+		head := &headNode{host: &siteHost{Host: &host.Host{}}}
+		head.host.Policy.Pilots = c.maxPilots
+		d := &queueDriver{Site: &Site{cfg: &Config{}, config: &sites.Site{}}, head: head}
+		d.traits.Shell = true
+		l := &queueLoop{d: d, queue: queue.New(queue.Limits{}), rules: siteRules{onlyLarge: c.onlyLarge}}
+
+		if wait := l.orderNow().Wait; (wait > 0) != c.hasSuccessors {
+			t.Errorf("%s: successors are submitted %v ahead", name, wait)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package process
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"testing"
 
@@ -87,6 +88,36 @@ func TestPauseKeepsInterruption(t *testing.T) {
 	w.WriteString("late")
 	if _, err := r.Read(make([]byte, 10)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("got %v, want the deadline's error", err)
+	}
+}
+
+// A process may end just after a pause has replaced the descriptor. Its last output is then still in the pipe.
+func TestLastOutputAfterPause(t *testing.T) {
+	r, w, err := pipe("test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(w)
+	copied, to := io.Pipe()
+	p := &Process{done: make(chan struct{})}
+	paced := outputPipe{r, to}.copyUntilDone(p)
+
+	for range smallReads {
+		unix.Write(w, []byte("a"))
+		copied.Read(make([]byte, 1))
+	}
+	unix.Write(w, []byte("bc"))
+	copied.Read(make([]byte, 1)) // the copying has paused once, and now waits to deliver the second byte
+
+	unix.Write(w, []byte("last"))
+	paced.interrupt()
+	close(p.done)
+	go func() {
+		p.copying.Wait()
+		to.Close()
+	}()
+	if rest, _ := io.ReadAll(copied); string(rest) != "clast" {
+		t.Errorf("the output ends with %q, want clast", rest)
 	}
 }
 

@@ -49,6 +49,20 @@ func TestHubSubmitsSuccessorsEarly(t *testing.T) {
 	}
 }
 
+// A job that waits because of its size would otherwise give every pilot a successor from its start.
+func TestOvertakenJobDoesNotLengthenTheLead(t *testing.T) {
+	n := beginSlowNight(t)
+	n.ending = []string{"large1"}
+	n.turn(growStep{Submit: 1}, "large3")
+	n.ending = n.joined
+	n.turn(growStep{Submit: 1}, "large4")
+
+	n.joined = []string{"large1", "large2", "large4"}
+	n.turn(growStep{}, "")
+	n.turn(growStep{}, "")
+	n.wantLead(time.Minute)
+}
+
 func TestHubSubmitsNoSuccessorsWithoutWait(t *testing.T) {
 	n := beginSlowNight(t)
 	n.Order.Wait = 0
