@@ -13,7 +13,7 @@ import (
 
 // A hub that did not know the size of pilots would submit a large one for each missing worker.
 func TestOrderHasSizeOfPilots(t *testing.T) {
-	l := &queueLoop{d: &queueDriver{Site: &Site{cfg: &Config{}, config: &sites.Site{}}}, queue: queue.New(queue.Limits{})}
+	l := &queueLoop{d: &queueDriver{Site: &Site{cfg: &Config{}, config: &sites.Site{}}, head: noHead(nil)}, queue: queue.New(queue.Limits{})}
 	l.queue.Sizes.Set(queue.Terms{Workers: 16, Each: 4, Cores: 2, UsesAllCores: true})
 
 	o := l.orderNow()
