@@ -122,7 +122,7 @@ async function poll(field, path, query, signal) {
 function viewPace() {
   const maxCredit = 6;
   const step = 100;
-  const activity = (o = page.overview) => o && JSON.stringify([o.run, o.state, o.done, o.failed, o.running, o.loading, o.sites.map((s) => [s.state, s.up])]);
+  const activity = (o = page.overview) => o && JSON.stringify([o.run, o.state, o.total, o.done, o.failed, o.cancelled, o.running, o.loading, o.sites.map((s) => [s.state, s.up])]);
   let credit = maxCredit;
   let seen = activity();
   let again = true;
@@ -185,7 +185,7 @@ function render() {
   for (const log of app.querySelectorAll("pre:not(.patch)")) {
     if (!logs.includes(log)) log.scrollTop = log.scrollHeight;
   }
-  const progress = o?.state_text === "running" && o.sweep ? percent((o.done + o.failed) / o.total) : o?.state_text;
+  const progress = o?.state_text === "running" && o.sweep ? percent(settled(o) / (o.total || 1)) : o?.state_text;
   document.title = [progress, o?.run ?? page.route.run, "Zorilla"].filter(Boolean).join(" · ");
 }
 
@@ -269,8 +269,13 @@ function currentView() {
 }
 
 function stateBadge(run) {
-  const kinds = { running: "busy", ok: "good", interrupted: "idle", limit: "warn" };
+  const kinds = { running: "busy", ok: "good", interrupted: "idle", limit: "warn", cancelled: "warn" };
   return badge(kinds[run.state] ?? "bad", run.state_text);
+}
+
+// settled returns the number of tasks or workers that count as progress.
+function settled(run) {
+  return run.done + run.failed + (run.cancelled ?? 0);
 }
 
 function progressMeter(run) {

@@ -40,11 +40,12 @@ function outcomeNotices(o) {
 function progressCard(o) {
   const unit = o.sweep ? "task" : "worker";
   const stopped = o.stopped ?? 0;
-  const rest = o.total - o.done - o.failed - stopped - o.running;
+  const rest = o.total - settled(o) - stopped - o.running;
   const counts = [
     ["good", "done", o.done, "done"],
     ["bad", "failed", o.failed, "failed"],
     ["warn", "stopped", stopped, "stopped"],
+    ["idle", "cancelled", o.cancelled, "cancelled"],
     ["busy", "running", o.running, "running"],
     ["idle", o.state === "running" ? "waiting" : "unfinished", rest, o.sweep || o.state === "running" ? "waiting" : "stopped"],
   ];
@@ -58,7 +59,7 @@ function progressCard(o) {
   const cap = o.runs > 1 ? `in all runs; this one may spend ${dollars(o.max_usd)}` : `of at most ${dollars(o.max_usd)}`;
   return h("section.card",
     h("div.stats",
-      stat("Progress", percent((o.done + o.failed) / (o.total || 1)), `${count(o.done + o.failed)} of ${plural(o.total, unit)}`),
+      stat("Progress", percent(settled(o) / (o.total || 1)), `${count(settled(o))} of ${plural(o.total, unit)}`),
       endStat(o),
       o.state === "running"
         ? stat("Slots in use", count(inUse), `of ${count(slots)} at ${plural(o.sites.filter((site) => site.slots).length, "site")}`)
@@ -134,7 +135,7 @@ function siteNote(site, o) {
   if (site.up === 0) return h("p.muted", site.wanted ? "No pilot is running." : "The run needs no pilots here now.");
   if (site.slots_in_use > 0 || o.name) return null;
   if (site.busy >= site.slots) return h("p.muted", "Other users' programs occupied all slots when the pilots joined.");
-  return h("p.muted", o.done + o.failed + o.running < o.total ? "No worker is running here yet." : "All work is done or runs elsewhere.");
+  return h("p.muted", settled(o) + o.running < o.total ? "No worker is running here yet." : "All work is done or runs elsewhere.");
 }
 
 function siteCard(site, o) {

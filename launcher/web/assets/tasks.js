@@ -4,7 +4,7 @@ const maxPreviews = 12;
 const maxPreviewBytes = 20e6;
 
 // taskStates has the kind of badge for each state of a task.
-const taskStates = { done: "good", failed: "bad", running: "busy", waiting: "idle", skipped: "idle", stopped: "warn" };
+const taskStates = { done: "good", failed: "bad", running: "busy", waiting: "idle", skipped: "idle", cancelled: "idle", stopped: "warn" };
 
 function tasksRequest(query) {
   query.set("limit", pageSize);

@@ -42,6 +42,7 @@ type Summary struct {
 	Done        int             `json:"done"`
 	Failed      int             `json:"failed"`
 	Stopped     int             `json:"stopped,omitempty"` // tasks that were running when the sweep was stopped
+	Cancelled   int             `json:"cancelled,omitempty"`
 	Running     int             `json:"running"`
 	Remaining   float64         `json:"remaining_s,omitempty"` // estimated remaining time
 	Cost        float64         `json:"usd,omitempty"`         // of all runs of a sweep
@@ -127,6 +128,7 @@ func summaryOf(info record.RunInfo, all record.Sweep) Summary {
 		line.Done = sweep.Done
 		line.Failed = sweep.Failed
 		line.Stopped = sweep.Stopped
+		line.Cancelled = sweep.Cancelled
 	}
 
 	switch {
@@ -135,7 +137,7 @@ func summaryOf(info record.RunInfo, all record.Sweep) Summary {
 		if status.Stopping {
 			line.StateText = "stopping"
 		}
-		line.Running = min(status.Running, line.Total-line.Done-line.Failed)
+		line.Running = min(status.Running, line.Total-line.Done-line.Failed-line.Cancelled)
 		if status.Sweep != nil {
 			line.Remaining = status.Sweep.Remaining
 		}

@@ -130,6 +130,7 @@ func (r *Run) Overview(limit int) Overview {
 	if r.complete && (hasSkipped || r.repaired != (record.Stamp{})) {
 		o.Total = named
 		o.Stopped = r.table.count[stopped]
+		o.Cancelled = r.table.count[cancelled]
 		o.Done = r.table.count[done]
 		o.Failed = r.table.count[failed]
 	}
