@@ -267,6 +267,9 @@ func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.Early
 			job.Job, err = workload.Resolve(spec, target)
 			return err
 		})
+		if err == nil {
+			runner.RestoreSelection(job.Job, run)
+		}
 		return job, err
 	}
 	job.Job = &job.resolved.Job

@@ -101,23 +101,30 @@ func TestSilentPilotLearnsOfCancellation(t *testing.T) {
 	}
 }
 
-// A rerun with a selector runs no other task after a take-over either.
+// A rerun with a selector runs no other task after a take-over either, even if it had not saved its inputs.
 func TestSelectorOutlivesLauncher(t *testing.T) {
-	world.Run(t, func(w *world.World) {
-		das := w.Cluster("das", 2)
-		run := w.Start(world.Job{Tasks: 8, Takes: 5 * time.Minute})
-		run.AwaitStarts(2)
-		run.Interrupt()
-		run.Wait()
+	for _, inputs := range []string{"saved", "unsaved"} {
+		t.Run(inputs, func(t *testing.T) {
+			world.Run(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				run := w.Start(world.Job{Tasks: 8, Takes: 5 * time.Minute})
+				run.AwaitStarts(2)
+				run.Interrupt()
+				run.Wait()
 
-		run.RerunWith(func(e *workload.Earlier) {
-			e.Repeat = workload.RepeatSelected
-			e.Selector = []string{"5-7"}
+				run.RerunWith(func(e *workload.Earlier) {
+					e.Repeat = workload.RepeatSelected
+					e.Selector = []string{"5-7"}
+				})
+				run.AwaitReady(das)
+				run.AwaitStarts(4)
+				run.Launcher().Kill()
+				if inputs == "unsaved" {
+					run.LoseInputs()
+				}
+				w.Require(run.Attach(), "the run cannot be taken over")
+				w.Require(run.Wait().Exit == 0 && run.Finishes() == 3, "status %d after %d tasks, want 0 after 3", run.Wait().Exit, run.Finishes())
+			})
 		})
-		run.AwaitReady(das)
-		run.AwaitStarts(4)
-		run.Launcher().Kill()
-		w.Require(run.Attach(), "the run cannot be taken over")
-		w.Require(run.Wait().Exit == 0 && run.Finishes() == 3, "status %d after %d tasks, want 0 after 3", run.Wait().Exit, run.Finishes())
-	})
+	}
 }

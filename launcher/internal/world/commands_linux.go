@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -546,6 +547,9 @@ func (l *Launch) Attach() bool {
 	l.start(r)
 	return true
 }
+
+// LoseInputs leaves a sweep as if its launcher had been killed before it saved the inputs.
+func (l *Launch) LoseInputs() { check(os.Remove(inputs.SnapshotIn(l.record().Path, true).Index)) }
 
 // Fetch runs "zorilla attach" for a run without a launcher, waits for its end, and checks that the user then has all
 // finished results.
