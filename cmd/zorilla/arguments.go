@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
+	"github.com/zorilla-grid/zorilla/launcher/workload/selector"
 )
 
 // runApp runs the command that args name. It first moves the flags before the arguments. Like getopt(3), it does
@@ -66,8 +67,12 @@ type splitLine struct {
 
 // splitFlags separates the flags of command c from its arguments.
 func splitFlags(c *cli.Command, words []string) (line splitLine) {
-	for len(words) > 0 && takesFlag(c, len(line.arguments)) {
+	for len(words) > 0 {
 		word := words[0]
+		if !takesFlag(c, len(line.arguments)) && !followsSelector(c, line.arguments, word) {
+			break
+		}
+
 		words = words[1:]
 		if word == "--" {
 			line.separator = []string{word}
@@ -98,6 +103,13 @@ func splitFlags(c *cli.Command, words []string) (line splitLine) {
 	}
 	line.arguments = append(line.arguments, words...)
 	return line
+}
+
+// followsSelector reports whether a word comes directly after the selector of rerun, and may therefore be a flag. A "--"
+// there stays among the arguments, where it separates the selector from the command.
+func followsSelector(c *cli.Command, arguments []string, word string) bool {
+	hasSecondArgument := len(arguments) > 1 && c.Name == "rerun"
+	return hasSecondArgument && word != "--" && selector.Resembles(arguments[len(arguments)-1])
 }
 
 // checkFlagNames returns a usage error for an unknown flag, and for a flag that is given under two of its names. The

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/selector"
 )
 
 // hideSecrets makes the process list, which other users can read, show public instead of args. Args must be [os.Args].
@@ -38,7 +39,15 @@ func publicArguments(app *cli.Command, args []string) []string {
 // programOf returns the user's program with its arguments, which end a command line of zorilla.
 func programOf(app *cli.Command, args []string) []string {
 	c, end := namedCommand(app, args)
-	arguments := splitFlags(c, args[end:]).arguments
+	line := splitFlags(c, args[end:])
+	arguments := line.arguments
+	if c.Name == "rerun" && line.separator == nil {
+		dashes := slices.Index(arguments, "--")
+		if dashes > 1 && selector.Resembles(arguments[dashes-1]) {
+			return arguments[dashes+1:]
+		}
+	}
+
 	switch c.Name {
 	case "run", "plan", "slurm":
 		return arguments

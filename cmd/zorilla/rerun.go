@@ -280,8 +280,11 @@ func rerunArguments(c *cli.Command) (words, command []string) {
 	if dashes < 0 {
 		return args, nil
 	}
-	n := max(0, len(args)-len(os.Args[dashes+1:]))
-	return args[:n], args[n:]
+	n := len(args) - len(os.Args[dashes+1:])
+	if n <= 0 {
+		return nil, args
+	}
+	return args[:n-1], args[n:] // see [followsSelector]
 }
 
 // checkRerunSelector returns an error if other arguments than a selector follow RUN, or if a flag also chooses the tasks.
