@@ -85,7 +85,7 @@ func extractColumns(ctx context.Context, c *cli.Command, stderr io.Writer) error
 			"change to your project, and run zorilla extract %s there", sweep.Newest.Run)
 	}
 
-	list, err := sweep.Done()
+	list, total, err := sweep.Done()
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func extractColumns(ctx context.Context, c *cli.Command, stderr io.Writer) error
 
 	added := len(list) - len(slices.Compact(slices.Sorted(slices.Values(slices.Concat(failed, replaced)))))
 	table := terminal.ShortPath(filepath.Join(sweep.Out, tasks.TableName))
-	printLine(stderr, "added the columns of %d of %d %s to %s", added, sweep.Tasks.Count(), format.Plural(sweep.Tasks.Count(), "task"), table)
+	printLine(stderr, "added the columns of %d of %d %s to %s", added, total, format.Plural(total, "task"), table)
 	warnOmittedKeys(stderr, list)
 	if len(failed) > 0 {
 		return exitStatus(exitExtractFailed)

@@ -150,8 +150,15 @@ type taskRows interface {
 
 // nothingToRun returns the error for the rerun of a sweep whose tasks are all done or skipped.
 func nothingToRun(job *workload.Job, rows taskRows) error {
-	if isSelective(job) {
+	dropped := rows.Count(tasks.Dropped)
+	switch {
+	case isSelective(job) && dropped > 0:
+		return hint.Errorf(errNoneSelected, "to select dropped tasks, add state=dropped")
+	case isSelective(job):
 		return errNoneSelected
+	case dropped == job.Sweep.Count():
+		err := errors.New("all tasks are dropped, so there is nothing to run again")
+		return hint.Errorf(err, "run them with zorilla rerun %s state=dropped", job.EarlierRun)
 	}
 
 	if n := rows.Count(tasks.Cancelled); n > 0 {
@@ -159,7 +166,7 @@ func nothingToRun(job *workload.Job, rows taskRows) error {
 		return hint.Errorf(err, "%s", record.CancelledAdvice(job.EarlierRun))
 	}
 
-	count := job.Sweep.Count() - rows.Count(tasks.Dropped)
+	count := job.Sweep.Count() - dropped
 	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", count)
 	if count == 1 {
 		err = errors.New("the task is done, so there is nothing to run again")

@@ -51,21 +51,20 @@ func Find(state *record.State, run string) (Sweep, error) {
 	return Sweep{}, hint.Errorf(fmt.Errorf("run %s has no table of tasks", run), "give a run that has --array, --each, --grid or --table")
 }
 
-// Done returns an extraction without an object for each task that is done.
-func (s Sweep) Done() ([]tasks.Extraction, error) {
+// Done returns an extraction without an object for each task that is done, and the number of tasks in tasks.csv.
+func (s Sweep) Done() (list []tasks.Extraction, total int, err error) {
 	table, err := results.ReadTable(s.Out, s.Tasks)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer table.Close()
 
-	var list []tasks.Extraction
 	for index := range s.Tasks.Count() {
 		if row := table.Row(index); row.State == tasks.Done {
 			list = append(list, tasks.Extraction{Task: s.Tasks.Number(index), Run: row.Run, Seconds: row.Seconds})
 		}
 	}
-	return list, nil
+	return list, s.Tasks.Count() - table.Count(tasks.Dropped), nil
 }
 
 // A launcher accepts no objects while it starts and cleans up, but it has the output directory then.
