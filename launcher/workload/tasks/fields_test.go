@@ -56,6 +56,16 @@ func BenchmarkFields(b *testing.B) {
 	}
 }
 
+func TestDroppedTaskHasNoColumns(t *testing.T) {
+	table := tasks.NewTable(&tasks.Sweep{Numbers: []int{1, 2}})
+	table.Set(0, tasks.Row{State: tasks.Dropped, Result: `{"typo":1}`, Extracted: `{"added":2}`})
+	table.Set(1, tasks.Row{State: tasks.Done, Result: `{"loss":3}`})
+	keys, _ := table.Keys()
+	if diff := cmp.Diff([]string{"loss"}, keys); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func TestKeyColumns(t *testing.T) {
 	s := &tasks.Sweep{Params: []tasks.Param{{Name: "lr", Values: []string{"1", "2", "3"}}}}
 	table := tasks.NewTable(s)

@@ -103,3 +103,34 @@ func TestPartitionsOmitCancelledTasks(t *testing.T) {
 		}
 	}
 }
+
+// A task that waits when it is cancelled is given to no pilot, and the sweep ends without it.
+func TestCancelledTaskIsNotAssigned(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 1, Run: firstTask}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Cancel(firstTask)
+	d.Meet(start, sweep.Pilot{ID: onlyPilot, Site: "lab", Host: "pc"})
+	d.Slots(start, onlyPilot, 1, new(sweep.Effects))
+	if d.Summary().Assigned != 0 || !d.Ended() {
+		t.Errorf("ended: %t, %+v; want an end without an assignment", d.Ended(), d.Summary())
+	}
+}
+
+func TestGuestCannotCancelTasks(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 1, Run: firstTask, Manager: true}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Meet(start, sweep.Pilot{ID: onlyPilot, Site: wire.GuestSite(1), Host: "pc"})
+	d.Slots(start, onlyPilot, 1, new(sweep.Effects))
+	if d.Summary().Assigned != 1 {
+		t.Fatalf("the task is not assigned: %+v", d.Summary())
+	}
+
+	endTask(d, wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonTaskCancelled}})
+	if d.Ended() {
+		t.Errorf("the sweep has ended without its task: %+v", d.Summary())
+	}
+}
