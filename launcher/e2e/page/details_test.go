@@ -122,3 +122,23 @@ func TestStoppingAndKilledRun(t *testing.T) {
 	r.Wait()
 	u.await(`Number(text('.facts').match(/at least ([\d.]+) s/)?.[1]) >= 4`)
 }
+
+func TestCancelledTasks(t *testing.T) {
+	u := newLocalUser(t)
+	r := u.start("--array", "1-4", "sh", "-c", "[ {} = 1 ] || exec sleep 600")
+	u.await("text('.counts').includes('1 done')")
+	u.zorilla(0, "cancel", "--drop", r.name, "4")
+	u.zorilla(0, "cancel", r.name, "2-3")
+	u.wait(r, 4)
+
+	check := func() {
+		t.Helper()
+		u.tab("overview", ".run-title .badge.warn")
+		u.await("$$('.counts li').map((li) => li.textContent).join() === '1 done,2 cancelled' && text('.stats').includes('3 of 3 tasks')")
+		u.click(".counts li:last-child a")
+		u.await("$('.filters select')?.value === 'cancelled' && $$('tr.link .badge.idle').length === 2")
+	}
+	check()
+	u.open("file://" + filepath.Join(u.Dir, u.zorilla(0, "report")))
+	check()
+}
