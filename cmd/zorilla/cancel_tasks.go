@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/control"
@@ -85,7 +86,7 @@ func sendCancel(ctx context.Context, state *record.State, info record.RunInfo, r
 			return reply, err
 		}
 
-		time.Sleep(cancelRetry)
+		backoff.Sleep(ctx, cancelRetry) // if ctx has ended, the next request reports that
 		if info, err = state.Run(info.Run); err != nil {
 			return reply, err
 		}

@@ -75,7 +75,7 @@ func (p *pacedPipe) pause() {
 	}
 
 	p.file.Close()
-	time.Sleep(readPause)
+	time.Sleep(readPause) //nolint:forbidigo // the pause waits for nothing, and only lets writes collect
 	p.fd = fd
 	p.file = os.NewFile(uintptr(fd), "output")
 }
