@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// TasksCancelled reports that the user has cancelled tasks of a sweep, which no "tasks" event reports afterwards. In the
-// record of a run it can follow the last event of the launcher.
+// TasksCancelled reports that the user has cancelled tasks of a sweep, which no "tasks" event reports afterwards, unless
+// a cancelled one turns out to have succeeded. In the record of a run it can follow the last event of the launcher.
 type TasksCancelled struct {
 	Numbers []int `json:"numbers"`           // the numbers of the tasks
 	Dropped bool  `json:"dropped,omitempty"` // true if the tasks were also removed from the table and the report

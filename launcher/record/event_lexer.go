@@ -108,6 +108,8 @@ func lexTaskEnded(l *jlexer.Lexer) (t TaskEnded, ok bool) {
 			t.Code = wire.ReasonCode(l.String())
 		case "signature":
 			t.Signature = l.String()
+		case "was_cancelled":
+			t.WasCancelled = l.Bool()
 		case "from_stderr":
 			t.FromStderr = l.Bool()
 		default:

@@ -52,6 +52,8 @@ type TaskEnded struct {
 
 	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is a line of the task's stderr
 
+	WasCancelled bool `json:"was_cancelled,omitempty"` // true if the task had counted as cancelled, but succeeded before its pilot learned of that
+
 	Signature string `json:"signature,omitempty"` // equal for the tasks of a run that have failed in the same way
 
 	Code wire.ReasonCode `json:"code,omitempty"` // why the pilot ended the task, such as "over-time" or "over-memory"; "job-ended" means that the task is stopped
@@ -198,6 +200,9 @@ func (t *tasksTally) add(at time.Time, d TasksEnded) {
 			t.Stopped++
 		default:
 			t.Failed++
+		}
+		if task.WasCancelled {
+			t.Sweep.Cancelled--
 		}
 		t.Busy += task.Seconds
 		t.Longest = max(t.Longest, task.Seconds)

@@ -114,15 +114,16 @@ func writeSweep(t testing.TB, total, perEvent int, result string) string {
 		ended := TasksEnded{Site: "lab", Host: "node17"}
 		for i := first; i < first+perEvent; i++ {
 			ended.Tasks = append(ended.Tasks, TaskEnded{
-				Task:       i,
-				Exit:       i % 2,
-				Seconds:    float64(i%9999) / 1000,
-				Started:    float64(at.UnixMilli()) / 1000,
-				Usage:      tasks.Usage{CPU: float64(i%777) / 1000, Memory: 300<<20 + int64(i)},
-				Result:     result,
-				Reason:     "ValueError: no root",
-				FromStderr: true,
-				Signature:  "0f",
+				Task:         i,
+				Exit:         i % 2,
+				Seconds:      float64(i%9999) / 1000,
+				Started:      float64(at.UnixMilli()) / 1000,
+				Usage:        tasks.Usage{CPU: float64(i%777) / 1000, Memory: 300<<20 + int64(i)},
+				Result:       result,
+				Reason:       "ValueError: no root",
+				FromStderr:   true,
+				WasCancelled: true,
+				Signature:    "0f",
 			})
 		}
 		write(ended)
@@ -227,7 +228,7 @@ func FuzzLexer(f *testing.F) {
 	const head = `{"v":1,"time":"2026-01-02T02:04:05.5Z","run":"r","type":"tasks",`
 	for _, rest := range []string{
 		`"site":"x","host":"h","tasks":[{"task":1,"exit":-1,"seconds":1e-7,"started":1798361670.1234567,"cpu_s":0.1,"memory":9}],"undelivered":2}`,
-		`"tasks":[{"result":"{\"a\": \"\\\u00e9\ud83d\ude00\ud83d\n\"}","reason":"ü","from_stderr":true,"signature":"0f","code":"over-time"},{}]}`,
+		`"tasks":[{"result":"{\"a\": \"\\\u00e9\ud83d\ude00\ud83d\n\"}","reason":"ü","from_stderr":true,"was_cancelled":true,"signature":"0f","code":"over-time"},{}]}`,
 		`"tasks":[{"task":1}],"tasks":[{"exit":1}]}`,
 		`"tasks":[{"Task":1,"result":null,"later":[]}]}`,
 		`"tasks":[{"task":1.5}]}`,

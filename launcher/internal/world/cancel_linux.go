@@ -82,16 +82,41 @@ func (u unit) isCancelled() bool {
 	return found
 }
 
-// successStatus returns the status with which the job must end if all its other tasks succeed.
-func (l *Launch) successStatus() (status int) {
+// hasSucceeded reports whether a result of the task has reached the output directory, or must do so. The caller holds w.mu.
+func (u unit) hasSucceeded() bool {
+	return slices.ContainsFunc(u.run.attempts(), func(a *attempt) bool { return a.unit == u && (a.synced || a.isProtected()) })
+}
+
+// countCancelled returns the number of tasks that must have the state cancelled when the job has ended.
+func (l *Launch) countCancelled() (n int) {
 	l.w.locked(func() {
-		for _, c := range l.cancelled {
-			if !c.isDropped {
-				status = record.ExitCancelled
+		for name, c := range l.cancelled {
+			if !c.isDropped && !(unit{l, name}).hasSucceeded() {
+				n++
 			}
 		}
 	})
-	return status
+	return n
+}
+
+// successStatus returns the status with which the job must end if all its other tasks succeed.
+func (l *Launch) successStatus() int {
+	if l.countCancelled() > 0 {
+		return record.ExitCancelled
+	}
+	return 0
+}
+
+// checkCounts checks the tally of a sweep that has ended with [Launch.successStatus].
+func (l *Launch) checkCounts(got *record.TasksStatus) {
+	var hasCancelled bool
+	l.w.locked(func() { hasCancelled = len(l.cancelled) > 0 })
+	if !hasCancelled || got == nil {
+		return
+	}
+	if want := l.countCancelled(); got.Cancelled != want || got.Left() != 0 {
+		l.w.breach(Cancelled, "the run counts %+v, want %d cancelled tasks and none left", *got, want)
+	}
 }
 
 // checkCancelled checks that no program has run after its cancellation was confirmed.

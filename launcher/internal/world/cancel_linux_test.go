@@ -70,6 +70,41 @@ func TestCancelBeforeAttach(t *testing.T) {
 	})
 }
 
+// Tasks that have finished at night count as done, although the user cancels them before their results arrive.
+func TestCancelAfterNight(t *testing.T) {
+	for _, how := range []string{"at once", "site unreachable", "launcher killed", "dropped"} {
+		t.Run(how, func(t *testing.T) {
+			world.Run(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				run := w.Start(world.Job{Tasks: 12, Takes: time.Minute})
+				run.AwaitReady(das)
+				run.AwaitStarts(2)
+
+				const night = 20 * time.Minute
+				if how != "at once" {
+					go func() {
+						w.Sleep(night - time.Second)
+						das.Head.Disconnect(2 * time.Minute)
+					}()
+				}
+				w.CloseLaptop(night)
+				w.Require(run.Finishes() == 12, "%d tasks have finished at night, want 12", run.Finishes())
+
+				reply, err := run.Cancel(control.CancelRequest{Selector: []string{"1-12"}, Drop: how == "dropped"})
+				w.Require(err == nil && reply.Changed > 0, "got %+v, %v; want some cancelled tasks", reply, err)
+				if how == "launcher killed" || how == "dropped" {
+					run.Launcher().Kill()
+					w.Sleep(3 * time.Minute)
+					w.Require(run.Attach(), "the run cannot be taken over")
+				}
+
+				w.Require(run.Wait().Exit == 0 && run.Starts() == 12, "status %d after %d starts, want 0 after 12", run.Wait().Exit, run.Starts())
+				run.CheckDelivered()
+			})
+		})
+	}
+}
+
 // A pilot that has missed the cancellation hears of it from its hub at night, or from the next launcher.
 func TestSilentPilotLearnsOfCancellation(t *testing.T) {
 	for _, from := range []string{"hub", "attach"} {

@@ -219,6 +219,7 @@ func (l *Launch) submit(p *Process, s *frontend.Submission, err error) int {
 	l.w.Logf("zorilla: job%d ends with status %d: %v", l.index, r.Exit, r.Err)
 	if r.Exit == l.successStatus() && !l.isSelective {
 		l.checkResults()
+		l.checkCounts(r.Status.Sweep)
 	}
 	l.w.checkKept("after the run")
 	if l.session == nil && r.State != "" {

@@ -29,8 +29,8 @@ const (
 
 // isProtected reports whether the attempt has a result that must not disappear. The caller holds w.mu.
 func (a *attempt) isProtected() bool {
-	isUnwanted := a.isCancelled() && !a.synced
-	return a.finished && !a.released && !isUnwanted
+	isGivenUp := a.isCancelled() && a.stayedUnreachable() // no repetition replaces such a result
+	return a.finished && !a.released && !isGivenUp
 }
 
 // protected returns the attempts whose results must not disappear.

@@ -44,6 +44,7 @@ const (
 	// Idle: no instance runs without work or results for longer than the documented time.
 	Idle Promise = "idle"
 	// Cancelled: a cancelled task does not run after the command has answered, except at a site that the answer has named.
+	// One that has finished anyway counts as done, and its result is protected like any other.
 	Cancelled Promise = "cancelled"
 	// Expectation is whatever the scenario itself requires.
 	Expectation Promise = "expectation"
@@ -431,9 +432,9 @@ func (l *Launch) checkResults() {
 	w.await(context.Background(), func() bool { return !l.isHidden })
 	for _, u := range l.units() {
 		expected[u.name] = true
-		var isCancelled bool
-		w.locked(func() { isCancelled = u.isCancelled() })
-		if isCancelled {
+		var needsNoResult bool
+		w.locked(func() { needsNoResult = u.isCancelled() && !u.hasSucceeded() })
+		if needsNoResult {
 			continue
 		}
 

@@ -25,7 +25,8 @@ import (
 )
 
 // The task table is the only record of which tasks are cancelled. It is written before any node is told, and each
-// launcher reads it at its start. No result that arrives later changes the state of such a row.
+// launcher reads it at its start. A cancelled task becomes done if a success arrives later, because its pilot has
+// then not stopped it. No other result changes the state of such a row, and none that of a dropped task.
 
 // How long a cancellation waits for the confirmation of the sites, and how often it checks for that.
 const (

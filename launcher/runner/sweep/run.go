@@ -474,19 +474,18 @@ func (r *Run) HasUnstarted() bool { return r.table.countInRun(tasks.Waiting) > 0
 
 // HasStored implements [kind.Run]. The rows of an earlier run do not count, since a rerun may repeat their tasks.
 func (r *Run) HasStored(b *wire.HeldBundle) bool {
-	return r.haveRows(b.Tasks, tasks.Done, tasks.Failed) && r.haveRows(b.Stopped, tasks.Done, tasks.Failed, tasks.Stopped)
+	hasFinished := r.haveRows(b.Tasks, tasks.Done, tasks.Failed, tasks.Cancelled, tasks.Dropped)
+	return hasFinished && r.haveRows(b.Stopped, tasks.Done, tasks.Failed, tasks.Stopped, tasks.Cancelled, tasks.Dropped)
 }
 
-// haveRows reports whether this run has given each of the tasks one of the states. The results of cancelled tasks
-// are not needed.
+// haveRows reports whether this run has recorded an attempt of each of the tasks, and each is in one of the states.
 func (r *Run) haveRows(indices []uint32, states ...tasks.State) bool {
 	for _, index := range indices {
 		if int(index) >= r.table.tasks.Count() {
 			return false
 		}
 		row := r.table.dir.Row(int(index))
-		hasRow := row.Run == r.recorder.run && slices.Contains(states, row.State)
-		if !hasRow && !row.State.IsCancelled() {
+		if row.Run != r.recorder.run || !slices.Contains(states, row.State) {
 			return false
 		}
 	}

@@ -37,15 +37,24 @@ func selects(job *workload.Job, index int) bool {
 	return found
 }
 
-// tasksToRun returns the unfinished tasks that a job runs.
+// tasksToRun returns the unfinished tasks that a job runs. For a take-over it adds the cancelled and dropped ones that have
+// no successful attempt. They do not start, but the sites may have their results. See TestCancelAfterNight.
 func tasksToRun(job *workload.Job, dir *results.Dir) []wire.Range {
-	if !isSelective(job) {
+	if !isSelective(job) && !job.Resume {
 		return dir.Missing()
 	}
 
+	mayHaveResult := func(index int) bool {
+		if !job.Resume || !dir.State(index).IsCancelled() {
+			return false
+		}
+		row := dir.Row(index)
+		return row.Run == "" || row.Exit != 0
+	}
 	var indices []uint32
-	for _, index := range job.Selected {
-		if dir.State(index).Unfinished() {
+	for index := range job.Sweep.Count() {
+		isOpen := dir.State(index).Unfinished() || mayHaveResult(index)
+		if isOpen && selects(job, index) {
 			indices = append(indices, uint32(index))
 		}
 	}

@@ -64,13 +64,69 @@ func TestCancelForgetsFailure(t *testing.T) {
 	}
 }
 
+// A silent pilot may have finished the task, and its hub may have the result.
 func TestCancelledTaskOfSilentPilot(t *testing.T) {
-	d := runningOneTask(t, sweep.Spec{})
+	d := runningOneTask(t, sweep.Spec{Beat: time.Second})
 	d.Cancel(firstTask)
 	d.Silent(onlyPilot, true)
 	d.Tick(start, new(sweep.Effects))
+	if d.Ended() {
+		t.Fatalf("the sweep does not wait for a silent pilot: %+v", d.Summary())
+	}
+
+	d.Lost(start, onlyPilot, wire.ErrorReason("given up"), new(sweep.Effects))
+	d.Tick(start, new(sweep.Effects))
+	if d.Ended() {
+		t.Fatalf("the sweep does not wait for the hub's report: %+v", d.Summary())
+	}
+
+	d.Tick(start.Add(time.Minute), new(sweep.Effects))
 	if !d.Ended() {
-		t.Errorf("the sweep waits for a silent pilot: %+v", d.Summary())
+		t.Errorf("the sweep waits for a lost pilot: %+v", d.Summary())
+	}
+}
+
+// The manager of a silent site may have finished the task, whether the silence began before the cancellation or after it.
+func TestCancelledTaskOfSilentSite(t *testing.T) {
+	for _, isSilentFirst := range []bool{true, false} {
+		d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 1, Beat: time.Second}, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.Shares.Partitions([]string{"lab"}, []int{1}, nil)
+		if isSilentFirst {
+			d.Shares.SiteSilent(start, 0)
+		}
+		d.Cancel(firstTask)
+		d.Shares.Partitions([]string{"lab"}, []int{1}, nil)
+		d.Shares.SiteSilent(start, 0)
+		if d.Ended() {
+			t.Errorf("silent first: %t; the sweep does not wait for the site", isSilentFirst)
+		}
+
+		d.Tick(start.Add(time.Minute), new(sweep.Effects))
+		if !d.Ended() {
+			t.Errorf("silent first: %t; the sweep waits after the silence", isSilentFirst)
+		}
+	}
+}
+
+// At night, a manager has retried the task. The failure is reported first.
+func TestSuccessReplacesOtherAttemptOfCancelledTask(t *testing.T) {
+	d := runningOneTask(t, sweep.Spec{Retries: 1})
+	d.Cancel(firstTask)
+	term, _ := d.Takeover.Rejoin(start, onlyPilot, &wire.Rejoin{Life: 1, Last: 3})
+
+	succeeds := wire.Exit{Reason: wire.ExitProgram}
+	report := &wire.TaskReport{Term: term, Life: 1}
+	for i, exit := range []wire.Exit{fails, succeeds, succeeds} {
+		ended := []wire.TaskEnd{{Attempt: uint32(i + 1), Exit: exit}}
+		report.Bundles = append(report.Bundles, wire.Bundle{Seq: uint64(i + 1), Ended: ended})
+	}
+	fx := new(sweep.Effects)
+	d.Report(start, onlyPilot, report, fx)
+	if len(fx.Done) != 2 || fx.Done[1].Bundle.Ended[0].Attempt != 2 || !d.Ended() {
+		t.Errorf("ended: %t, with the results %+v; want the failure and then the first success", d.Ended(), fx.Done)
 	}
 }
 

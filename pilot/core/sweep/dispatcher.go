@@ -164,7 +164,9 @@ func (d *Dispatcher) Lost(now mono.Instant, id wire.NodeID, why wire.Reason, fx 
 		d.replaceSource(p, fx)
 	}
 	d.Deaths.lost(now, p, why, cmp.Or(p.took, d.took), fx)
+	assigned := d.AssignedTo(id)
 	d.lose(p)
+	d.withholdCancelled(now, assigned)
 
 	// A launcher that returns reaches the nodes one by one. A pilot may have given it its results, and then have left or
 	// stopped answering this manager. Those tasks must not run again. See TestManagerRepeatsOnlyLostResults.
@@ -266,7 +268,6 @@ func (d *Dispatcher) Tick(now mono.Instant, fx *Effects) {
 	d.wakeAt(now, d.Shares.restore(now))
 	d.wakeAt(now, d.Deaths.convict(now, func(i uint32, exit wire.Exit) { d.fail(i, exit, fx) }))
 	for _, p := range d.active {
-		d.forgetCancelled(p)
 		d.checkPilot(now, p, fx)
 	}
 	d.review(now, fx)

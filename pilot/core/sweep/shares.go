@@ -101,13 +101,12 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	room := Divide(free, weights)
 	for i := len(sh.tasks) - 1; i >= 0; i-- {
 		switch t := &sh.tasks[i]; {
-		case t.cancelled:
-			t.partition = 0
 		case sh.withheld.has(uint32(i)): // a withheld task stays in its partition
 		case t.state == taskAssigned && sites[t.pilot] != stopsWithLauncher:
 			t.partition = uint16(sites[t.pilot] + 1)
 		case t.state != taskAssigned && t.state != taskWaiting:
 			t.partition = 0
+		case t.cancelled: // it is in no share, but its site may have finished it, so it is withheld if that site is silent
 		case t.partition > 0 && room[t.partition-1] > 0:
 			room[t.partition-1]--
 		default:
@@ -129,7 +128,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	}
 
 	for i := range sh.tasks {
-		if s := sh.tasks[i].partition; s > 0 {
+		if s := sh.tasks[i].partition; s > 0 && !sh.tasks[i].cancelled {
 			shares[s-1] = appendIndex(shares[s-1], uint32(i))
 		}
 	}

@@ -24,8 +24,6 @@ type state struct {
 	withheld  pending // tasks that a silent node may be running; see withheld.go
 	cancelled pending // tasks that no pilot gets; see cancel.go
 
-	hasCancelled bool // some task is cancelled, in any state
-
 	pilots []*pilot // indexed by pilot.index
 	active []*pilot // the pilots that are not dormant, in the same order; see [state.activate]
 	index  map[wire.NodeID]*pilot
@@ -200,11 +198,11 @@ func (s *state) exclude(i uint32) {
 
 // queueOf returns the set that holds task i while it waits.
 func (s *state) queueOf(i uint32) *pending {
-	if s.tasks[i].cancelled {
-		return &s.cancelled
-	}
 	if s.withheld.has(i) {
 		return &s.withheld
+	}
+	if s.tasks[i].cancelled {
+		return &s.cancelled
 	}
 	if s.tasks[i].reserved {
 		return &s.reserved
@@ -350,10 +348,12 @@ func (s *state) uncountFailure(i uint32) {
 	}
 }
 
-// failed reports whether t has ended unsuccessfully.
-func (t *task) failed() bool {
-	hasEnded := t.state >= taskCollecting && !t.cancelled
-	return hasEnded && (t.status != 0 || t.reason != wire.ExitProgram)
+// failed reports whether t counts as a failure.
+func (t *task) failed() bool { return t.isUnsuccessful() && !t.cancelled }
+
+// isUnsuccessful reports whether t has ended unsuccessfully.
+func (t *task) isUnsuccessful() bool {
+	return t.state >= taskCollecting && (t.status != 0 || t.reason != wire.ExitProgram)
 }
 
 // A host is a machine on which one or more pilots run.

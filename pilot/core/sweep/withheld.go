@@ -229,8 +229,7 @@ func (sh *Shares) CheckPilots(now mono.Instant, silent func() []wire.NodeID) {
 }
 
 func (sh *Shares) withhold(i uint32) {
-	mayStart := sh.tasks[i].state == taskWaiting && !sh.tasks[i].cancelled
-	if mayStart && !sh.withheld.has(i) {
+	if sh.tasks[i].state == taskWaiting && !sh.withheld.has(i) {
 		sh.forPilots.remove(i)
 		sh.unplaced.remove(i)
 		sh.queueOf(i).remove(i)

@@ -184,6 +184,9 @@ func (s *sweepPrinter) ended(d record.TasksEnded, printed *repeats, verbose, std
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
 			s.failures.forget(t.Task)
+			if t.WasCancelled && s.notices.First("finished") {
+				lines = append(lines, fmt.Sprintf("task %d had finished before its site learned of the cancellation; such tasks count as done", t.Task))
+			}
 			if verbose {
 				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, Seconds(t.Seconds), format.Because(format.Shortened(t.Result, maxResultText))))
 			}
