@@ -18,6 +18,8 @@ type SweepStarted struct {
 
 	Cancelled  int `json:"cancelled,omitempty"`  // number of tasks that were cancelled earlier, and do not run
 	Unselected int `json:"unselected,omitempty"` // number of unfinished tasks that do not run, because the rerun has a selector
+	Failed     int `json:"failed,omitempty"`     // how many of the unselected tasks have failed earlier
+	Stopped    int `json:"stopped,omitempty"`    // how many of the unselected tasks were stopped earlier
 
 	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
 
@@ -111,6 +113,9 @@ type TasksStatus struct {
 	Cancelled   int `json:"cancelled,omitempty"`   // number of tasks that the user has cancelled
 	Undelivered int `json:"undelivered,omitempty"` // number of tasks whose results were not delivered and remain on a host
 
+	// Selective is true if a selector has left out unfinished tasks. Failed and Stopped then include those of earlier runs.
+	Selective bool `json:"selective,omitempty"`
+
 	// Remaining is the estimated remaining time in seconds, at the rate so far. It is 0 if that rate supports no estimate.
 	Remaining float64 `json:"remaining_s,omitempty"`
 	// Longest is the longest running time of a task that has ended in this run, in seconds.
@@ -183,7 +188,7 @@ func (t *TasksStatus) HasUsualPace(running []RunningTask, now time.Time) bool {
 type tasksTally struct {
 	Sweep SweepStarted
 
-	Done, Failed, Stopped, Undelivered int       // tasks of this run
+	Done, Failed, Stopped, Undelivered int       // tasks of this run, and the unselected ones
 	Ended                              int       // tasks that ended in this run
 	First                              time.Time // when the first worker started running
 	Last                               time.Time // when tasks last ended
@@ -228,11 +233,13 @@ func (t *tasksTally) status(slots int) *TasksStatus {
 		Stopped:     t.Stopped,
 		Cancelled:   t.Sweep.Cancelled,
 		Undelivered: t.Undelivered,
+		Selective:   t.Sweep.Unselected > 0,
 		Longest:     t.Longest,
 	}
 
 	// The first tasks to end are the quickest ones, and the last round lasts as long as its slowest task.
-	left := s.Left() - t.Sweep.Unselected
+	unselectedWaiting := t.Sweep.Unselected - t.Sweep.Failed - t.Sweep.Stopped
+	left := s.Left() - unselectedWaiting
 	hasRate := t.Ended >= slots && slots > 0 && !t.First.IsZero()
 	if hasRate && left > slots {
 		s.Remaining = t.Last.Sub(t.First).Seconds() / float64(t.Ended) * float64(left)

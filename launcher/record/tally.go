@@ -153,7 +153,7 @@ func (t *Tally) Add(e Event) {
 		}
 		if d.Sweep != nil {
 			clear(t.Workers)
-			t.Tasks = &tasksTally{Sweep: *d.Sweep}
+			t.Tasks = &tasksTally{Sweep: *d.Sweep, Failed: d.Sweep.Failed, Stopped: d.Sweep.Stopped}
 		}
 		for _, s := range d.Sites {
 			t.site(s)

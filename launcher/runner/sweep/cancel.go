@@ -166,7 +166,7 @@ func (r *Run) recordCancellation(request control.CancelRequest, running map[int]
 	_, failedEarlier := r.pass.results()
 	c, err := r.table.cancel(request, running, func(index int) bool {
 		_, hasFailed := failedEarlier[uint32(index)]
-		return hasFailed || r.recorder.failed[index]
+		return hasFailed || r.recorder.failed[index] || !selects(r.job, index)
 	})
 	if err != nil || len(c.indices) == 0 {
 		return c, err
@@ -235,7 +235,7 @@ func CancelEnded(state *record.State, run record.RunInfo, request control.Cancel
 		return control.CancelReply{}, nil, err
 	}
 
-	c, err := t.cancel(request, nil, func(index int) bool { return t.dir.Row(index).Run == run.Run })
+	c, err := t.cancel(request, nil, func(index int) bool { return run.Status.Sweep.Selective || t.dir.Row(index).Run == run.Run })
 	if err == nil {
 		err = state.RecordCancellation(run, out, c.events)
 	}

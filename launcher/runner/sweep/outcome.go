@@ -46,6 +46,8 @@ func (o *outcome) Announce(e *record.RunStarted) {
 	}
 	if isSelective(job) {
 		e.Sweep.Unselected = t.unfinished() - t.unfinishedInRun()
+		e.Sweep.Failed = t.dir.Count(tasks.Failed) - t.countInRun(tasks.Failed)
+		e.Sweep.Stopped = t.dir.Count(tasks.Stopped) - t.countInRun(tasks.Stopped)
 	}
 	if len(t.run) > 0 {
 		e.Sweep.First = record.PublicLine(typedCommand(job, int(t.run[0].First)))

@@ -262,7 +262,7 @@ func (r *Run) start(d record.RunStarted) {
 	}
 
 	// The number of tasks in the event omits the skipped ones.
-	r.lacksEarlier = d.Sweep != nil && (d.Sweep.Done+d.Sweep.Cancelled > 0 || d.Sweep.Tasks < len(r.table.rows))
+	r.lacksEarlier = d.Sweep != nil && (d.Sweep.Done+d.Sweep.Cancelled+d.Sweep.Unselected > 0 || d.Sweep.Tasks < len(r.table.rows))
 }
 
 // maxWorkers limits the memory that a damaged record can claim for the table of workers.
@@ -399,7 +399,8 @@ func (r *Run) readMissingTasks() {
 			r.table.setExtracted(i, from.Extracted)
 		}
 
-		missing := from.State == tasks.Done || (from.State.Ended() && repair)
+		isUnselected := r.started.Sweep.Unselected > 0 && from.Run != r.info.Run // a rerun resets the rows that it selects
+		missing := from.State == tasks.Done || (from.State.Ended() && (repair || isUnselected))
 		if !addsRows || !missing || r.table.rows[i].state.ended() {
 			continue
 		}
@@ -416,7 +417,11 @@ func (r *Run) readMissingTasks() {
 			added:   from.Extracted,
 			changed: r.table.changes.id(from.Outdated),
 		}
-		r.table.set(i, one, "")
+		reason := ""
+		if one.state == failed && isUnselected {
+			reason = fmt.Sprintf("exit status %d in an earlier run", from.Exit)
+		}
+		r.table.set(i, one, reason)
 		if from.Run != r.info.Run || repair { // otherwise its event is about to follow
 			r.earlierUsage.Add(&r.started, from.Site, record.TaskEnded{Exit: from.Exit, Seconds: from.Seconds, Usage: from.Usage})
 		}
