@@ -71,7 +71,7 @@ func (o *outcome) AddPlaces(r *inplace.Run) {
 		r.Unnamed[o.table.dirName(uint32(index))] = true
 	}
 
-	r.IsToRun = o.table.unfinishedDirs()
+	r.IsToRun = o.table.dirsToRun(o.plan.job)
 	r.Logs = o.plan.job.LogPatterns()
 	r.Repeated = make(map[string]bool)
 	if h := o.plan.job.History; h != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -49,6 +50,29 @@ func openIn(t *testing.T, job *workload.Job, out *record.Out) *outcome {
 }
 
 func ignore(record.EventData) {}
+
+// The directory of a failed task that a selector leaves out keeps its files. With "--out ." they may be from anywhere, so
+// they must not pass for results of this run.
+func TestSelectorReplacesOnlyItsDirectories(t *testing.T) {
+	job := newSweep(t)
+	first := open(t, job)
+	must(t, first.table.dir.Set(map[int]tasks.Row{0: {State: tasks.Failed, Exit: 1}, 1: {State: tasks.Failed, Exit: 1}}))
+	first.Close(ignore)
+
+	job.EarlierRun = "first"
+	job.Repeat = workload.RepeatSelected
+	job.Selector = []string{"20"}
+	o := open(t, job)
+	defer o.Close(ignore)
+
+	var r inplace.Run
+	o.AddPlaces(&r)
+	for dir, want := range map[string]bool{"task-10": false, "task-20": true, "task-30": false, "task-40": false} {
+		if got := r.IsToRun(dir); got != want {
+			t.Errorf("%s is replaced: %t, want %t", dir, got, want)
+		}
+	}
+}
 
 // A rerun has workers only for the unfinished tasks.
 func TestRerunSelectsTasks(t *testing.T) {

@@ -93,32 +93,29 @@ func (t *table) resultsByRun() map[string]record.TaskTotal {
 // isDone reports whether the task with the given index is done and its result is on this machine.
 func (t *table) isDone(index uint32) bool { return t.dir.Row(int(index)).State == tasks.Done }
 
-// stateOfDir returns the state of the task with the named directory, or "" if there is no such task. IndexOf is like
-// [tasks.Sweep.Index].
-func (t *table) stateOfDir(name string, indexOf func(int) int) tasks.State {
+// indexOfDir returns the index of the task with the named directory, or -1. IndexOf is like [tasks.Sweep.Index].
+func indexOfDir(name string, indexOf func(int) int) int {
 	_, digits, _ := strings.Cut(name, "-")
 	number, err := strconv.Atoi(digits)
 	if err != nil || tasks.Name(number) != name {
-		return ""
+		return -1
 	}
-
-	index := indexOf(number)
-	if index < 0 {
-		return ""
-	}
-	return t.dir.Row(index).State
+	return indexOf(number)
 }
 
 // isDoneDir is isDone for the name of a task's directory.
-func (t *table) isDoneDir(name string) bool { return t.stateOfDir(name, t.tasks.Index) == tasks.Done }
+func (t *table) isDoneDir(name string) bool {
+	index := indexOfDir(name, t.tasks.Index)
+	return index >= 0 && t.isDone(uint32(index))
+}
 
-// unfinishedDirs returns a function that reports whether the task with the named directory is to run. It is not safe
-// for concurrent use.
-func (t *table) unfinishedDirs() func(name string) bool {
+// dirsToRun returns a function that reports whether a job runs the task with the named directory. It is not safe for
+// concurrent use.
+func (t *table) dirsToRun(job *workload.Job) func(name string) bool {
 	indexOf := t.tasks.Indexer()
 	return func(name string) bool {
-		state := t.stateOfDir(name, indexOf)
-		return state != "" && state.Unfinished()
+		index := indexOfDir(name, indexOf)
+		return index >= 0 && t.dir.State(index).Unfinished() && selects(job, index)
 	}
 }
 
