@@ -96,7 +96,7 @@ type problems struct {
 
 	omitted omissions
 
-	unsuccessful names // directories of failed tasks that have files
+	unsuccessful names // directories of the tasks that are not done, and have files
 
 	different names
 	disputed  names             // paths that one task removed and another wrote
@@ -215,7 +215,7 @@ func (s *summary) end() error {
 	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
 		s.moreBesides, "add --input FILE to send a file to the worker")
 	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld)
-	s.warnOf("the files of failed tasks are not put in place, and remain in", s.unsuccessful)
+	s.warnOf("only tasks with the state done have their files put in place; other files remain in", s.unsuccessful)
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, because "+why, *s.refused[why])
 	}
