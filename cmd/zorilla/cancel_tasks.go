@@ -49,12 +49,13 @@ func cancelTasks(ctx context.Context, c *cli.Command, stderr *os.File) error {
 		return err
 	}
 
-	reply, err := sendCancel(ctx, state, info, request, stderr)
+	say := func(message string) { printLine(stderr, "%s", message) }
+	reply, err := sendCancel(ctx, state, info, request, say)
 	if control.HasCode(err, control.CodeBadRequest) {
 		return &usageError{err: err}
 	}
 	if err == nil {
-		printCancelled(stderr, request, reply)
+		describeCancelled(request, reply, say)
 	}
 	return err
 }
@@ -63,7 +64,8 @@ func cancelTasks(ctx context.Context, c *cli.Command, stderr *os.File) error {
 const cancelRetry = 100 * time.Millisecond
 
 // sendCancel sends a request to the launcher of a run. If the run has none, or ends meanwhile, it changes the run's record.
-func sendCancel(ctx context.Context, state *record.State, info record.RunInfo, request control.CancelRequest, stderr *os.File) (control.CancelReply, error) {
+// It calls say with each note for the user.
+func sendCancel(ctx context.Context, state *record.State, info record.RunInfo, request control.CancelRequest, say func(message string)) (control.CancelReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, cancelTimeout)
 	defer cancel()
 
@@ -91,11 +93,11 @@ func sendCancel(ctx context.Context, state *record.State, info record.RunInfo, r
 			return reply, err
 		}
 	}
-	return cancelInRecord(state, info, request, stderr)
+	return cancelInRecord(state, info, request, say)
 }
 
 // cancelInRecord applies a request to a run that has no launcher.
-func cancelInRecord(state *record.State, info record.RunInfo, request control.CancelRequest, stderr *os.File) (control.CancelReply, error) {
+func cancelInRecord(state *record.State, info record.RunInfo, request control.CancelRequest, say func(message string)) (control.CancelReply, error) {
 	switch {
 	case !isSweep(info):
 		return control.CancelReply{}, usage("", "run %s is not a sweep, so it has no tasks to select", info.Run)
@@ -108,12 +110,13 @@ func cancelInRecord(state *record.State, info record.RunInfo, request control.Ca
 
 	reply, notes, err := frontend.CancelEnded(state, info, request)
 	for _, text := range notes {
-		printLine(stderr, "%s", text)
+		say(text)
 	}
 	return reply, err
 }
 
-func printCancelled(stderr *os.File, request control.CancelRequest, reply control.CancelReply) {
+// describeCancelled calls say with each message about the effect of a request.
+func describeCancelled(request control.CancelRequest, reply control.CancelReply, say func(message string)) {
 	verb := "cancelled"
 	if request.Drop {
 		verb = "dropped"
@@ -126,10 +129,10 @@ func printCancelled(stderr *os.File, request control.CancelRequest, reply contro
 		text += fmt.Sprintf("; keeping %d finished %s", reply.Done, format.Plural(reply.Done, "task"))
 		text = hint.Add(text, "add --drop to remove finished tasks from the table")
 	}
-	printLine(stderr, "%s", text)
+	say(text)
 
 	if len(reply.Unaware) > 0 {
 		text := fmt.Sprintf("warning: some hosts at %s have not confirmed this yet, and may run those tasks until they do", strings.Join(reply.Unaware, ", "))
-		printLine(stderr, "%s", hint.Add(text, "keep this machine online until they answer"))
+		say(hint.Add(text, "keep this machine online until they answer"))
 	}
 }

@@ -53,8 +53,9 @@ func newestOfSweep(state *record.State, info record.RunInfo) (record.RunInfo, er
 
 // A selection is the result of a selector.
 type selection struct {
-	numbers []int        // in the order of the sweep
-	running map[int]bool // by number; it includes tasks that are not selected
+	numbers    []int        // in the order of the sweep
+	unfinished []int        // those of them that a cancellation changes
+	running    map[int]bool // by number; it includes tasks that are not selected
 }
 
 // selectTasks applies a selector to the sweep of a run. Latest must be the newest run of that sweep.
@@ -91,6 +92,9 @@ func selectTasks(ctx context.Context, latest record.RunInfo, words []string) (se
 
 	for _, index := range indices {
 		found.numbers = append(found.numbers, sweep.Number(index))
+		if table.State(index).Unfinished() {
+			found.unfinished = append(found.unfinished, sweep.Number(index))
+		}
 	}
 	return found, nil
 }

@@ -110,7 +110,14 @@ func serveUI(ctx context.Context, c *cli.Command, stdout, stderr *os.File, liste
 		}
 	}
 
-	server, err := web.Listen(web.Config{State: state, Port: c.Int("port"), PlanRerun: planRerun, Rerun: rerunDetached})
+	server, err := web.Listen(web.Config{
+		State:       state,
+		Port:        c.Int("port"),
+		PlanRerun:   planRerun,
+		Rerun:       rerunDetached,
+		PlanCancel:  planCancel,
+		CancelTasks: cancelFromPage(state),
+	})
 	if err != nil {
 		return hint.Errorf(usage("", "cannot serve the page: %w", err), "choose another port with --port PORT")
 	}

@@ -6,17 +6,19 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web"
 )
 
 // planRerun returns what "zorilla rerun --dry-run" reports for a sweep.
-func planRerun(ctx context.Context, sweep record.RunInfo, choice web.Choice) (plan web.RerunReply, err error) {
-	stdout, printed, err := execRerun(ctx, sweep, choice, "--dry-run", "--json")
+func planRerun(ctx context.Context, sweep record.RunInfo, request web.RerunRequest) (plan web.RerunReply, err error) {
+	stdout, printed, err := execRerun(ctx, sweep, request, "--dry-run", "--json")
 	for line := range bytes.Lines(stdout) {
 		event, decodeErr := record.DecodeEvent(bytes.TrimSpace(line))
 		if decodeErr != nil {
@@ -39,28 +41,28 @@ func planRerun(ctx context.Context, sweep record.RunInfo, choice web.Choice) (pl
 			}
 		}
 	}
-	return plan, rerunError(sweep, printed, err)
+	return plan, rerunError(sweep, request, printed, err)
 }
 
 // rerunDetached runs "zorilla rerun --detach" for a sweep. It sets no flag for the display, because later reruns would
 // inherit it.
-func rerunDetached(ctx context.Context, sweep record.RunInfo, choice web.Choice) (web.RerunReply, error) {
-	stdout, printed, err := execRerun(ctx, sweep, choice, "--detach")
+func rerunDetached(ctx context.Context, sweep record.RunInfo, request web.RerunRequest) (web.RerunReply, error) {
+	stdout, printed, err := execRerun(ctx, sweep, request, "--detach")
 	reply := web.RerunReply{Run: string(bytes.TrimSpace(stdout))}
 	if reply.Run == "" {
 		reply.Messages = printed
 	}
-	return reply, rerunError(sweep, printed, err)
+	return reply, rerunError(sweep, request, printed, err)
 }
 
 // execRerun executes "zorilla rerun" in the directory of a sweep. It returns the command's output, and its messages.
-func execRerun(ctx context.Context, sweep record.RunInfo, choice web.Choice, flags ...string) (stdout []byte, printed hint.Failures, err error) {
+func execRerun(ctx context.Context, sweep record.RunInfo, request web.RerunRequest, flags ...string) (stdout []byte, printed hint.Failures, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, nil, err
 	}
 
-	switch choice {
+	switch request.Outdated {
 	case web.RepeatOutdated:
 		flags = append(flags, "--outdated")
 	case web.KeepOutdated:
@@ -68,7 +70,7 @@ func execRerun(ctx context.Context, sweep record.RunInfo, choice web.Choice, fla
 	}
 
 	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, self, append(append([]string{"rerun"}, flags...), sweep.Run)...)
+	cmd := exec.CommandContext(ctx, self, slices.Concat([]string{"rerun"}, flags, []string{sweep.Run}, request.Selector)...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Dir = sweep.Dir
 	cmd.Stderr = &stderr
@@ -84,16 +86,15 @@ func execRerun(ctx context.Context, sweep record.RunInfo, choice web.Choice, fla
 	return stdout, printed, err
 }
 
-// rerunError returns the error for the page, given the results of [execRerun].
-func rerunError(sweep record.RunInfo, printed hint.Failures, err error) error {
+// rerunError returns the error for the page, given the results of [execRerun]. It names the command, because other hints
+// may ask for a flag or for consent, which the page cannot give.
+func rerunError(sweep record.RunInfo, request web.RerunRequest, printed hint.Failures, err error) error {
 	if err == nil {
 		return nil
 	}
 	if _, hasExited := errors.AsType[*exec.ExitError](err); hasExited && len(printed) > 0 {
 		err = printed.Err()
 	}
-	if len(hint.Of(err).Hints()) > 0 {
-		return err
-	}
-	return hint.Errorf(err, "in a terminal, run zorilla rerun %s", sweep.Run)
+	command := slices.Concat([]string{"zorilla", "rerun", sweep.Run}, request.Selector)
+	return hint.Errorf(err, "in a terminal, the command is %s", usershell.Join(command...))
 }

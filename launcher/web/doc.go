@@ -14,7 +14,7 @@
 //	GET  /TOKEN/api/runs/RUN                          the overview
 //	GET  /TOKEN/api/runs/RUN/network                  ?open=SITE
 //	GET  /TOKEN/api/runs/RUN/timeline                 ?from= &to= &buckets=
-//	GET  /TOKEN/api/runs/RUN/tasks                    ?state= &site= &param.NAME= &failure= &text= &sort= &order=desc &offset= &limit=
+//	GET  /TOKEN/api/runs/RUN/tasks                    ?selector= &state= &site= &param.NAME= &failure= &text= &sort= &order=desc &offset= &limit=
 //	GET  /TOKEN/api/runs/RUN/tasks/N                  one task with the end of its output
 //	GET  /TOKEN/api/runs/RUN/tasks/N/files/PATH       the content of a file
 //	GET  /TOKEN/api/runs/RUN/results                  ?metric=
@@ -23,8 +23,14 @@
 //	POST /TOKEN/api/runs/RUN/cancel
 //	POST /TOKEN/api/runs/RUN/plan-rerun               ?outdated=repeat|keep; what a rerun would do, as a [RerunReply]
 //	POST /TOKEN/api/runs/RUN/rerun                    ?outdated=repeat|keep; the reply names the new run, if there is one
+//	POST /TOKEN/api/runs/RUN/tasks/plan-cancel        ?selector=; which tasks would be cancelled, as a [CancelReply]
+//	POST /TOKEN/api/runs/RUN/tasks/cancel             ?selector=
+//	POST /TOKEN/api/runs/RUN/tasks/plan-rerun         ?selector=; like plan-rerun
+//	POST /TOKEN/api/runs/RUN/tasks/rerun              ?selector=; like rerun
 //
-// Any run of a sweep stands for its newest run, except in cancel.
+// A query has selector= once for each word of a selector. The actions on tasks need at least one.
+//
+// Any run of a sweep stands for its newest run, except when the whole run is cancelled.
 //
 // With ?partial=1, a request does not wait until the whole record of a large run has been read.
 //

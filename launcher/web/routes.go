@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
+	"github.com/zorilla-grid/zorilla/launcher/workload/selector"
 )
 
 const (
@@ -93,6 +94,10 @@ func (s *Server) newRoutes() http.Handler {
 	mux.Handle("POST /api/runs/{run}/cancel", jsonHandler(s.cancel))
 	mux.Handle("POST /api/runs/{run}/plan-rerun", s.rerunHandler(s.cfg.PlanRerun))
 	mux.Handle("POST /api/runs/{run}/rerun", s.rerunHandler(s.cfg.Rerun))
+	mux.Handle("POST /api/runs/{run}/tasks/plan-cancel", s.cancelTasksHandler(s.cfg.PlanCancel))
+	mux.Handle("POST /api/runs/{run}/tasks/cancel", s.cancelTasksHandler(s.cfg.CancelTasks))
+	mux.Handle("POST /api/runs/{run}/tasks/plan-rerun", s.rerunTasksHandler(s.cfg.PlanRerun))
+	mux.Handle("POST /api/runs/{run}/tasks/rerun", s.rerunTasksHandler(s.cfg.Rerun))
 	return mux
 }
 
@@ -120,7 +125,7 @@ func (h jsonHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func writeError(w http.ResponseWriter, err error) {
 	status := http.StatusInternalServerError
 	switch {
-	case errors.Is(err, view.ErrQuery):
+	case errors.Is(err, view.ErrQuery), errors.Is(err, selector.ErrSyntax), errors.Is(err, selector.ErrUnknown):
 		status = http.StatusBadRequest
 	case errors.Is(err, record.ErrNoRun), errors.Is(err, fs.ErrNotExist):
 		status = http.StatusNotFound
@@ -172,6 +177,7 @@ func (f *form) query() view.Query {
 		Params:     make(map[string]string),
 		Failure:    f.integer("failure", 0, 0, math.MaxInt32),
 		Text:       f.Get("text"),
+		Selector:   f.Values["selector"],
 		Sort:       f.Get("sort"),
 		Descending: f.Get("order") == "desc",
 		Offset:     f.integer("offset", 0, 0, math.MaxInt32),
@@ -262,12 +268,17 @@ func (s *Server) rerunHandler(act RerunFunc) jsonHandler {
 			return nil, err
 		}
 
-		reply, err := act(r.Context(), info, Choice(r.URL.Query().Get("outdated")))
-		reply.Messages = format.ShortenedFailures(reply.Messages, maxLine)
-		reply.Tasks = reply.Tasks[:min(len(reply.Tasks), maxItems)]
-		for i, line := range reply.Tasks {
-			reply.Tasks[i] = format.Shortened(line, maxLine)
-		}
-		return reply, err
+		reply, err := act(r.Context(), info, RerunRequest{Outdated: Choice(r.URL.Query().Get("outdated"))})
+		return reply.shortened(), err
 	}
+}
+
+// shortened returns a reply of limited size.
+func (reply RerunReply) shortened() RerunReply {
+	reply.Messages = format.ShortenedFailures(reply.Messages, maxLine)
+	reply.Tasks = reply.Tasks[:min(len(reply.Tasks), maxItems)]
+	for i, line := range reply.Tasks {
+		reply.Tasks[i] = format.Shortened(line, maxLine)
+	}
+	return reply
 }

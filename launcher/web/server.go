@@ -42,10 +42,20 @@ type Config struct {
 	PlanRerun RerunFunc
 	// Rerun starts the tasks of a sweep that have to run, in the background.
 	Rerun RerunFunc
+	// PlanCancel reports what CancelTasks would do, and changes nothing.
+	PlanCancel CancelFunc
+	// CancelTasks cancels the selected tasks.
+	CancelTasks CancelFunc
 }
 
 // A RerunFunc acts on a sweep, given its newest run.
-type RerunFunc func(ctx context.Context, sweep record.RunInfo, choice Choice) (RerunReply, error)
+type RerunFunc func(ctx context.Context, sweep record.RunInfo, request RerunRequest) (RerunReply, error)
+
+// A RerunRequest specifies which tasks a rerun runs.
+type RerunRequest struct {
+	Outdated Choice
+	Selector []string // nil for a plain rerun; no word starts with "-"
+}
 
 // A Choice specifies whether a rerun repeats or keeps outdated results. If a sweep has outdated results, the rerun starts
 // only with [RepeatOutdated] or [KeepOutdated].

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,6 +31,8 @@ type fixture struct {
 	run    *viewtest.Run
 	api    string // the address of the run's overview
 	reruns int
+
+	selectors [][]string // of the actions on selected tasks, and their plans
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -40,14 +43,20 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan := func(context.Context, record.RunInfo, web.Choice) (web.RerunReply, error) {
+	plan := func(_ context.Context, _ record.RunInfo, request web.RerunRequest) (web.RerunReply, error) {
+		f.selectors = append(f.selectors, request.Selector)
 		return web.RerunReply{Tasks: []string{"1"}}, nil
 	}
-	rerun := func(context.Context, record.RunInfo, web.Choice) (web.RerunReply, error) {
+	rerun := func(_ context.Context, _ record.RunInfo, request web.RerunRequest) (web.RerunReply, error) {
 		f.reruns++
+		f.selectors = append(f.selectors, request.Selector)
 		return web.RerunReply{Run: "next"}, nil
 	}
-	f.server, err = web.Listen(web.Config{State: f.state, PlanRerun: plan, Rerun: rerun})
+	cancel := func(_ context.Context, _ record.RunInfo, selector []string) (web.CancelReply, error) {
+		f.selectors = append(f.selectors, selector)
+		return web.CancelReply{Count: 1}, nil
+	}
+	f.server, err = web.Listen(web.Config{State: f.state, PlanRerun: plan, Rerun: rerun, PlanCancel: cancel, CancelTasks: cancel})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +67,7 @@ func newFixture(t *testing.T) *fixture {
 			t.Error(err)
 		}
 	})
-	f.run = viewtest.NewRun(t, f.state, record.RunStarted{}, &tasks.Sweep{Numbers: []int{1, 2}})
+	f.run = viewtest.NewRun(t, f.state, record.RunStarted{}, &tasks.Sweep{Params: []tasks.Param{{Name: "--max-cost", Values: []string{"5", "6"}}}})
 	f.run.At(1, record.TasksEnded{Site: "lab", Tasks: []record.TaskEnded{{Task: 1, Exit: 1}}})
 	f.api = f.server.URL("") + "api/runs/" + f.run.Name
 	return f
@@ -99,6 +108,9 @@ func TestEveryRouteChecksTokenHostAndOrigin(t *testing.T) {
 	for _, suffix := range []string{"", "/network", "/timeline", "/tasks", "/tasks/1", "/tasks/1/files/stdout", "/results", "/efficiency", "/provenance"} {
 		routes = append(routes, "GET "+f.api+suffix)
 	}
+	for _, action := range taskActions {
+		routes = append(routes, "POST "+f.api+action+"?selector=1")
+	}
 	for _, route := range routes {
 		method, address, _ := strings.Cut(route, " ")
 		for name, attack := range attacks {
@@ -111,8 +123,39 @@ func TestEveryRouteChecksTokenHostAndOrigin(t *testing.T) {
 			t.Errorf("%s: %d %v %s", route, response.Code, response.Header(), response.Body)
 		}
 	}
-	if f.reruns != 1 {
-		t.Errorf("%d reruns, want 1", f.reruns)
+	if f.reruns != 2 {
+		t.Errorf("%d reruns, want 2", f.reruns)
+	}
+}
+
+var taskActions = []string{"/tasks/plan-cancel", "/tasks/cancel", "/tasks/plan-rerun", "/tasks/rerun"}
+
+// An action on tasks gets only a selector that cannot be taken for the whole run, or for a flag.
+func TestActionsNeedSelector(t *testing.T) {
+	for _, action := range taskActions {
+		f := newFixture(t)
+		f.run.WriteFile("task-1/stdout", "")
+		for _, query := range []string{"", "?selector=", "?select=1", "?selector=1&selector=", "?selector=3", "?selector=--all", "?selector=1&selector=--max-cost%3D5"} {
+			if response := f.do("POST", f.api+action+query, nil); response.Code != http.StatusBadRequest {
+				t.Errorf("%s%s: %d %s", action, query, response.Code, response.Body)
+			}
+		}
+
+		query := "?selector=1&selector=state%3Dfailed"
+		f.do("GET", f.api+action+query, nil)
+		f.do("POST", f.api+action+query, nil)
+		if len(f.selectors) != 1 || !slices.Equal(f.selectors[0], []string{"1", "state=failed"}) {
+			t.Errorf("%s got the selectors %q, want only the valid one", action, f.selectors)
+		}
+
+		f.run.End(2, record.OutcomeApp)
+		info, err := f.state.Run(f.run.Name)
+		if err == nil {
+			err = os.RemoveAll(info.Out)
+		}
+		if response := f.do("POST", f.api+action+query, nil); err != nil || response.Code != http.StatusConflict {
+			t.Errorf("%s without an output directory: %d %s, %v", action, response.Code, response.Body, err)
+		}
 	}
 }
 

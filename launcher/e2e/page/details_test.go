@@ -40,7 +40,6 @@ func TestSearchAndResults(t *testing.T) {
 	u.zorilla(0, "extract", r.name, "cat", "{}/metrics.json")
 	u.await("text('.best .label').includes('test.mAP')")
 
-	const rowsAre = "$$('tr.link td:first-child').map((td) => td.textContent).join() === %q"
 	const bestIs = "$('.best .value')?.textContent === %q"
 	check := func() {
 		t.Helper()
@@ -64,7 +63,7 @@ func TestSearchAndResults(t *testing.T) {
 			u.press("/")
 			u.await("document.activeElement.type === 'search'")
 			u.press(search.keys...)
-			u.await(rowsAre, search.want)
+			u.await(listedAre, search.want)
 		}
 
 		u.click("a.clear")

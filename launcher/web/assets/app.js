@@ -314,6 +314,7 @@ function actions(o) {
     title: `Cancel run ${o.run}?`,
     text: "The run stops its workers, collects their files and cleans up its sites. Finished results are kept.",
     button: "Cancel the run",
+    isDangerous: true,
     decline: "Keep it running",
   };
   return [
@@ -323,7 +324,7 @@ function actions(o) {
 }
 
 // ask opens the dialog with a question about the run that is shown, or closes it. A question without a button can only
-// be closed.
+// be closed. If the reply to its action names no run, the dialog shows that reply under the title from lastTitle.
 function ask(question) {
   page.dialog = question && { ...question, run: page.overview.run };
   render();
@@ -335,28 +336,40 @@ const outdatedChoices = {
   repeat: { label: "Compute them again", flag: "--outdated " },
 };
 
-// askRerun asks the server which tasks would run, and then asks the user. Choice is a key of outdatedChoices, or empty.
-async function askRerun(o, choice = "") {
-  ask({ action: "rerun", query: `outdated=${choice}`, title: "Rerun", text: "Finding the tasks that would run…", decline: "Close" });
+// askWithPlan opens the dialog, and asks the server what its action would do. Question turns that plan into the dialog's
+// fields. Refusal is the title for an error.
+async function askWithPlan(opening, route, refusal, question) {
+  ask({ ...opening, decline: "Close" });
   const d = page.dialog;
   try {
-    const plan = await fetchJSON(`runs/${d.run}/plan-rerun`, d.query, { method: "POST" });
-    const question = {
-      title: "Run these tasks?",
-      text: `This starts "zorilla rerun ${outdatedChoices[choice]?.flag ?? ""}${d.run}". It uses the current files in ${o.dir}, and the environment in which this page's server was started.`,
-      button: "Run them",
-      decline: "Not now",
-    };
-    if (plan.needs_choice) {
-      const choices = Object.entries(outdatedChoices).map(([name, { label }]) => ({ name, label, choose: () => askRerun(o, name) }));
-      Object.assign(d, { title: "Keep the outdated results?", text: "", messages: plan.messages, choices, decline: "Not now" });
-    } else {
-      Object.assign(d, plan, plan.tasks ? question : { title: "No task has to run", text: "" });
-    }
+    Object.assign(d, question(await fetchJSON(`runs/${d.run}/${route}`, d.query, { method: "POST" })));
   } catch (error) {
-    Object.assign(d, { title: "The sweep cannot run again", text: "", failures: failuresOf(error) });
+    Object.assign(d, { title: refusal, text: "", failures: failuresOf(error) });
   }
   render();
+}
+
+const rerunOpening = { action: "rerun", title: "Rerun", text: "Finding the tasks that would run…", lastTitle: () => "No run was started" };
+
+// askRerun asks before a plain rerun. Choice is a key of outdatedChoices, or empty.
+function askRerun(o, choice = "") {
+  askWithPlan({ ...rerunOpening, query: `outdated=${choice}` }, "plan-rerun", "The sweep cannot run again", (plan) => {
+    if (!plan.needs_choice) return rerunQuestion(o, plan, `${outdatedChoices[choice]?.flag ?? ""}${o.run}`);
+    const choices = Object.entries(outdatedChoices).map(([name, { label }]) => ({ name, label, choose: () => askRerun(o, name) }));
+    return { title: "Keep the outdated results?", text: "", messages: plan.messages, choices, decline: "Not now" };
+  });
+}
+
+// rerunQuestion returns the dialog's fields for the plan of "zorilla rerun" with the given arguments.
+function rerunQuestion(o, plan, args) {
+  if (!plan.tasks) return { ...plan, title: "No task has to run", text: "" };
+  return {
+    ...plan,
+    title: "Run these tasks?",
+    text: `This starts "zorilla rerun ${args}". It uses the current files in ${o.dir}, and the environment in which this page's server was started.`,
+    button: "Run them",
+    decline: "Not now",
+  };
 }
 
 function failuresOf(error) {
@@ -371,7 +384,7 @@ function confirmDialog() {
     try {
       const reply = await fetchJSON(`runs/${d.run}/${d.action}`, d.query ?? "", { method: "POST" });
       if (!reply.run) {
-        Object.assign(d, { title: "No run was started", text: "", tasks: null, button: null, decline: "Close", busy: false, messages: reply.messages });
+        Object.assign(d, { title: d.lastTitle(reply), text: "", tasks: null, button: null, decline: "Close", busy: false, messages: reply.messages });
       } else if (page.dialog === d) {
         page.dialog = null;
       }
@@ -390,7 +403,7 @@ function confirmDialog() {
     h("div.buttons",
       h("button", { autofocus: true, onclick: () => ask(null) }, d.busy ? "Close" : d.decline),
       d.choices?.map((c) => h(`button.${c.name}`, { onclick: c.choose }, c.label)),
-      d.button && h("button", { class: d.action === "cancel" ? "danger" : "primary", disabled: d.busy, onclick: confirm }, d.busy ? "Working…" : d.button)),
+      d.button && h("button", { class: d.isDangerous ? "danger" : "primary", disabled: d.busy, onclick: confirm }, d.busy ? "Working…" : d.button)),
   ]);
 }
 

@@ -4,11 +4,11 @@ const maxPreviews = 12;
 const maxPreviewBytes = 20e6;
 
 // taskStates has the kind of badge for each state of a task.
-const taskStates = { done: "good", failed: "bad", running: "busy", waiting: "idle", skipped: "idle", cancelled: "idle", stopped: "warn" };
+const taskStates = { done: "good", failed: "bad", running: "busy", waiting: "idle", skipped: "idle", cancelled: "idle", dropped: "idle", stopped: "warn" };
 
 function tasksRequest(query) {
   query.set("limit", pageSize);
-  return query;
+  return new URLSearchParams([...query, ...selectorQuery(selectorWords(query.get("select")))]);
 }
 
 // metricOf returns one of a task's metrics. Its name comes from the task, and may be "constructor".
@@ -57,6 +57,7 @@ function tasksView(tasks, o) {
     card(o.sweep ? "Tasks" : "Workers", [h("span.figure", shown), pager],
       h("div", subset, unsearched),
       filters(tasks),
+      !snapshot && o.sweep && selectionBar(tasks, o),
       tasks.rows.length ? tasksTable(tasks, o) : none),
   ];
 }
@@ -72,29 +73,37 @@ function failuresCard(tasks, unit) {
   return card("Failures", `${plural(tasks.states.failed, unit)}, grouped by the last error line`, h("ul.failures", rows), more);
 }
 
+// filterKeys returns the keys of the address that narrow the list of tasks.
+function filterKeys() {
+  return [...page.route.query.keys()].filter((key) => !["sort", "order", "offset", "task"].includes(key));
+}
+
+function setFilter(key) {
+  return (value) => location.replace(here({ [key]: value, offset: null }));
+}
+
+function filterInput(label, key, attributes) {
+  // The field keeps its own text while it has the focus, because the address follows the typing with a delay.
+  const typing = document.activeElement?.name === key;
+  const value = typing ? document.activeElement.value : page.route.query.get(key) ?? "";
+  return h("label.field", h("span", label), h("input", { name: key, value, oninput: (event) => setFilter(key)(event.target.value), ...attributes }));
+}
+
 function filters(tasks) {
   const query = page.route.query;
-  const set = (key) => (value) => location.replace(here({ [key]: value, offset: null }));
-  const menu = (label, key, options) => select(label, query.get(key) ?? "", [["", "all"], ...options], set(key));
-  const input = (label, key, attributes) => {
-    // The field keeps its own text while it has the focus, because the address follows the typing with a delay.
-    const typing = document.activeElement?.name === key;
-    const value = typing ? document.activeElement.value : query.get(key) ?? "";
-    return h("label.field", h("span", label), h("input", { name: key, value, oninput: (event) => set(key)(event.target.value), ...attributes }));
-  };
+  const menu = (label, key, options) => select(label, query.get(key) ?? "", [["", "all"], ...options], setFilter(key));
   const states = Object.keys(taskStates).filter((state) => tasks.states[state] > 0 || state === query.get("state"));
   if (tasks.outdated > 0 || query.get("state") === "outdated") states.push("outdated");
   const params = tasks.params.map((p) => {
     const key = `param.${p.name}`;
-    return p.values ? menu(p.name, key, p.values.map((value) => [value, shorten(value, 40), value])) : input(p.name, key, { placeholder: "exact value" });
+    return p.values ? menu(p.name, key, p.values.map((value) => [value, shorten(value, 40), value])) : filterInput(p.name, key, { placeholder: "exact value" });
   });
-  const filtered = [...query.keys()].some((key) => !["sort", "order", "offset", "task"].includes(key));
   return h("div.filters",
-    input("Search", "text", { type: "search", placeholder: "number or text", "aria-keyshortcuts": "/" }),
-    select("State", query.get("state") ?? "", [["", "all"], ...states.map((s) => [s, stateName(s)])], set("state")),
+    filterInput("Search", "text", { type: "search", placeholder: "number or text", "aria-keyshortcuts": "/" }),
+    select("State", query.get("state") ?? "", [["", "all"], ...states.map((s) => [s, stateName(s)])], setFilter("state")),
     menu("Site", "site", tasks.sites.map((site) => [site, site])),
     params,
-    filtered && h("a.clear", { href: link("tasks") }, "Clear filters"));
+    filterKeys().length > 0 && h("a.clear", { href: link("tasks") }, "Clear filters"));
 }
 
 function tasksTable(tasks, o) {

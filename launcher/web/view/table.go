@@ -21,7 +21,7 @@ const (
 	running
 	skipped // unfinished, and no longer named by the sweep
 	cancelled
-	dropped // omitted from all lists and counts
+	dropped // omitted from all counts, and from lists unless a selector names this state
 	done
 	failed
 	stopped // the task was stopped with its run, or the worker was lost or stopped

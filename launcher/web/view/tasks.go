@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -23,7 +24,7 @@ const (
 // A Task is one row of the table of tasks.
 type Task struct {
 	Task   int      `json:"task"`
-	State  string   `json:"state"`            // "waiting", "running", "skipped", "cancelled", "done", "failed" or "stopped"
+	State  string   `json:"state"`            // "waiting", "running", "skipped", "cancelled", "dropped", "done", "failed" or "stopped"
 	Params []string `json:"params,omitempty"` // the value of each parameter
 	Run    string   `json:"run,omitempty"`    // the run in which the task ended
 	Place
@@ -50,6 +51,8 @@ type Query struct {
 	Failure int               // ID of a [FailureGroup]
 	Text    string            // a part of a task's parameters, host or output, in any case; or a whole number that its row shows
 
+	Selector []string // the words of a selector, as on the command line
+
 	// Sort is "task", "state", "site", "host", "start_s", "seconds", "cpu_s", "memory", "result",
 	// "param.NAME" or "metric.NAME". Tasks without a value come last.
 	Sort       string
@@ -70,6 +73,9 @@ type Tasks struct {
 
 	Outdated   int `json:"outdated,omitempty"`   // number of outdated results, in the whole run
 	Unsearched int `json:"unsearched,omitempty"` // number of ended tasks of whose output the search covers only the last line
+
+	// SelectorError explains why the query's selector is invalid. No task then matches.
+	SelectorError hint.Failures `json:"selector_error,omitempty"`
 
 	Failures     []FailureGroup `json:"failures"` // the largest groups in the whole run
 	MoreFailures int            `json:"more_failures,omitempty"`
@@ -98,7 +104,8 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 	if q.Text != "" && !isWholeNumber(q.Text) {
 		unsearched = r.readOutputEnds()
 	}
-	match, err := t.filter(q)
+	isSelected, selectorErr := t.selection(q.Selector)
+	match, err := t.filter(q, isSelected)
 	if err != nil {
 		return Tasks{}, err
 	}
@@ -116,6 +123,9 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 
 		Outdated:   t.countOutdated(),
 		Unsearched: unsearched,
+	}
+	if selectorErr != nil {
+		page.SelectorError = format.ShortenedFailures(hint.Of(selectorErr), maxMessage)
 	}
 
 	for s, n := range t.count {
@@ -265,9 +275,10 @@ func (r *Run) seconds(one *row) float64 {
 // isShown reports whether the lists include the task with the given index.
 func (t *table) isShown(index int) bool { return t.rows[index].state != dropped }
 
-// filter returns a function that reports whether a query selects the task with the given index.
-func (t *table) filter(q Query) (func(index int) bool, error) {
-	tests := []func(index int) bool{t.isShown}
+// filter returns a function that reports whether a query selects the task with the given index. IsSelected
+// stands for the query's selector.
+func (t *table) filter(q Query, isSelected func(index int) bool) (func(index int) bool, error) {
+	tests := []func(index int) bool{isSelected}
 
 	if q.State == "outdated" {
 		tests = append(tests, func(i int) bool { return t.rows[i].changed != 0 })
