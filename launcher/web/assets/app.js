@@ -176,7 +176,7 @@ function render() {
   patch(app, [topBar(), h("main", connectionNotice(), page.route.run ? runPage() : runsView()), taskDialog(), confirmDialog()]);
   for (const dialog of app.querySelectorAll("dialog")) {
     if (dialog.firstChild && !dialog.open) dialog.showModal();
-    if (!dialog.firstChild && dialog.open) dialog.close();
+    if (!dialog.firstChild && dialog.open) closeDialog(dialog);
   }
   const search = app.querySelector("input[type=search]");
   if (page.wantsSearch) search?.focus();
@@ -394,7 +394,7 @@ function confirmDialog() {
     }
     render();
   };
-  return h("dialog.confirm", { key: "confirm", "aria-labelledby": "question", onclose: () => ask(null) }, d && [
+  return h("dialog.confirm", { key: "confirm", "aria-labelledby": "question", onclose: onDismiss(() => ask(null)) }, d && [
     h("h2", { id: "question" }, d.title),
     h("ul.plan", d.tasks?.map((line) => h("li", line))),
     h("p", d.text),

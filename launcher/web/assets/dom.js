@@ -74,6 +74,24 @@ function setAttributes(node, attributes) {
   }
 }
 
+// closeDialog closes a dialog without calling its handler from onDismiss. A dialog reports its closing late, so that
+// handler would close the next one that the reader opens.
+function closeDialog(dialog) {
+  dialog.ownCloses = (dialog.ownCloses ?? 0) + 1;
+  dialog.close();
+}
+
+// onDismiss returns a listener for a dialog's close events, which calls f if the reader has closed it, as with Escape.
+function onDismiss(f) {
+  return ({ target: dialog }) => {
+    if (dialog.ownCloses > 0) {
+      dialog.ownCloses--;
+    } else {
+      f();
+    }
+  };
+}
+
 // showTip shows a tooltip next to a point in the window. An empty text hides it.
 function showTip(text, x, y) {
   const tip = document.querySelector(".tip");

@@ -146,7 +146,7 @@ function taskDialog() {
   const attributes = {
     key: "task",
     "aria-labelledby": "task-title",
-    onclose: close,
+    onclose: onDismiss(close),
     onclick: (event) => event.target === event.currentTarget && close(),
   };
   const d = page.detail;
