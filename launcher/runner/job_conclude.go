@@ -159,8 +159,8 @@ func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) R
 	}
 
 	refused := r.Outcome == record.OutcomeUsage && j.out.Unused()
-	unneeded := refused || (j.neverStarted(r) && j.out.Disposable())
-	if unneeded {
+	isEmpty := j.neverStarted(r) && j.out.Disposable() && !found.IsSteered
+	if refused || isEmpty {
 		r.Out = "" // discard the output directory, so that the user has nothing to remove before the next try
 		return r
 	}

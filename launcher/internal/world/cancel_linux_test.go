@@ -105,6 +105,26 @@ func TestCancelAfterNight(t *testing.T) {
 	}
 }
 
+// A run that is stopped before any task has started keeps its cancellations for the rerun.
+func TestCancelBeforeFirstStart(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		go das.Occupy(5 * time.Minute)
+		w.Sleep(time.Second)
+		run := w.Start(world.Job{Tasks: 4, Takes: time.Minute})
+		run.AwaitReady(das)
+
+		cancelTasks(w, run, 3, "2-4")
+		run.Interrupt()
+		run.Wait()
+		w.Require(run.Starts() == 0, "%d tasks have started at a busy cluster", run.Starts())
+
+		run.Rerun()
+		run.Succeeds()
+		w.Require(run.Starts() == 1, "%d tasks have started, want 1", run.Starts())
+	})
+}
+
 // A pilot that has missed the cancellation hears of it from its hub at night, or from the next launcher.
 func TestSilentPilotLearnsOfCancellation(t *testing.T) {
 	for _, from := range []string{"hub", "attach"} {

@@ -124,6 +124,7 @@ type Conclusion struct {
 	Unwritten error // the last write to the output directory has failed
 
 	HasCancelled bool // results are missing because the user has cancelled their tasks
+	IsSteered    bool // the output directory has the only record of cancelled or dropped tasks, which a rerun needs
 
 	Undelivered []record.Undelivered // the places at sites that hold results, for the report
 	Warnings    []record.Warned      // a warning for each of those places, and for outdated results

@@ -106,6 +106,7 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 	}
 
 	c.HasCancelled = countCancelled(o.plan.job, t.dir) > 0
+	c.IsSteered = t.dir.Count(tasks.Cancelled)+t.dir.Count(tasks.Dropped) > 0
 	c.Undelivered, c.Warnings = o.series.undelivered.report()
 	c.Warnings = append(c.Warnings, o.warnings...)
 
