@@ -86,7 +86,7 @@ type (
 	Machines = workload.Machines
 	// Settings is the part of Machines that is fixed when a session starts.
 	Settings = workload.Settings
-	// Size is the amount of resources that a session requests from queues and clouds.
+	// Size is the amount of resources that a session requests from queues and clouds. Without Workers, sweeps add to it.
 	Size = sites.Size
 )
 

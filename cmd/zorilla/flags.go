@@ -143,7 +143,7 @@ func machineFlags(r *workload.Request) boundFlags {
 	size := &r.Machines.Size
 	ofJobs := jobFlags(r)
 	return slices.Concat(ofJobs.only("site", "sites", "set", "max-cost", "lease", "upload-limit", "listen", "pilot"), boundFlags{
-		bindInt(&size.Workers, workload.CheckWorkers, &cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Category: groupResources, Usage: "request slots for `N` workers"}),
+		bindInt(&size.Workers, workload.CheckWorkers, &cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Category: groupResources, Usage: "request slots for `N` workers", DefaultText: "1"}),
 		bindParsed(&size.Memory, parseSize, &cli.StringFlag{Name: "memory", Category: groupResources, Usage: "request `SIZE` of memory, such as 4GB"}),
 		bindParsed(&size.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "request batch jobs of `TIME`", DefaultText: "1h"}),
 		bindParsed(&m.Idle, atLeast(time.Second), &cli.StringFlag{Name: "idle", Category: groupSites, Usage: "stop a pilot after `TIME` without work", DefaultText: "10m"}),

@@ -108,6 +108,7 @@ func runSlurm(ctx context.Context, c *cli.Command, r workload.Request, cfg slurm
 	if !slices.Contains(cfg.Commands, c.Args().First()) {
 		sizeForManyJobs(&r.Machines)
 	}
+	r.Machines.Size.Workers = max(1, r.Machines.Size.Workers) // these jobs add no pilots, so a cloud must not ask about more
 
 	// In a container or a virtual machine, the project can have any path.
 	var placement host.Placement

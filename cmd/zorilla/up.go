@@ -21,7 +21,8 @@ import (
 
 const upHelp = `Starts a session, which holds logins and pilots in the background. up returns as soon as the
 first slot is available. Later runs start immediately on these machines, and use the
-session's --cores and --gpus unless they have their own.
+session's --cores and --gpus unless they have their own. A sweep adds the pilots that it would
+get without a session, unless -n or a site's key pilots sets a limit.
 
 "zorilla ps" shows the session, its jobs and their cost. The session ends with "zorilla
 down", or after a day without a job. For details, run "zorilla help sessions".

@@ -41,6 +41,8 @@ type Config struct {
 	// Idle is how long a pilot waits for more work. A pilot that has left after this time is
 	// started again when there is work. With zero, a pilot leaves as soon as its work is done.
 	Idle time.Duration
+	// Grows lets sweeps add pilots to those of Needs, which must be for one worker; see [Site.Enlarges].
+	Grows bool
 	// Stay makes pilots without an Idle time run until the session ends.
 	Stay bool
 
@@ -110,6 +112,12 @@ type Demand interface {
 	// Workload summarizes the current jobs.
 	Workload() Workload
 
+	// Loads describes the jobs that may get new pilots at a site, oldest first.
+	Loads(site string) []Load
+
+	// StopEnlarging records why a site adds no more pilots for a sweep. Its [Load] then has no MayEnlarge.
+	StopEnlarging(site string, sweep wire.JobID, why error)
+
 	// Wants reports whether there is work for more pilots of a site, and how many of the
 	// site's running pilots end too soon for that work.
 	Wants(now time.Time, site string) (wanted bool, ending int)
@@ -145,6 +153,14 @@ type Workload struct {
 	Unplaced  int
 	Left      int // with OnlySweep: the tasks that have not ended
 	Waiting   int // those of them that exceed the number of workers, whether or not they could run now
+}
+
+// A Load is the demand of one job. For Unplaced and Waiting, see [Workload].
+type Load struct {
+	Job      wire.JobID
+	Needs    sites.Needs
+	Unplaced int
+	Waiting  int
 }
 
 // An Observer is notified of changes in the supply of pilots. No site's lock is held during a call.

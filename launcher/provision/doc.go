@@ -22,6 +22,11 @@
 // creates the driver that does it for a running [Site]. Other packages never ask for the kind of
 // a site. They ask for its [Traits].
 //
+// # Sessions
+//
+// A session is sized for jobs that are not known in advance. If the user has chosen no size, its queues and clouds are
+// sized for its sweeps while those run: see enlarge.go and queue_loop_session.go.
+//
 // # Lock order
 //
 // Each item below may wait for the items to its right, but never for an item to its left:

@@ -43,6 +43,16 @@ func (s *Site) UpdateLimit() {
 		workers, known = s.driver.capacity(func(cores int) int { return fit(cores, cores) })
 	}
 
+	// A sweep that has enlarged the session has the limit of a run of its own.
+	for _, g := range s.sweepGroups() {
+		r := sizePilots(s.config, sizing{Needs: g.needs})
+		most := g.needs.Workers
+		if slots := cmp.Or(r.Slots, r.Cores); slots > 0 {
+			most = r.Count() * fit(slots, r.Cores)
+		}
+		workers = max(workers, most)
+	}
+
 	if known {
 		s.maxWorkers.Store(int64(workers))
 		s.deps.Node.Do(func(_ mono.Instant, n *core.Node) { n.Allot(s.Name(), workers) })
@@ -99,7 +109,13 @@ func (p *Provisioner) Tick(now time.Time) {
 	load := p.deps.Demand.Workload()
 	for _, s := range p.Sites() {
 		r := s.sized()
-		if s.limitNotice.due(now, load.Unplaced > 0 && atDefaultLimit(r, s.status.get())) {
+		sweeps := s.sweepGroups()
+		if s.cfg.Grows && len(sweeps) == 0 {
+			s.limitNotice = limitNotice{} // the user of the next sweep has not seen it
+		}
+
+		tasksWait := load.Unplaced > 0 || slices.ContainsFunc(sweeps, func(g sweepGroup) bool { return g.unplaced > 0 })
+		if s.limitNotice.due(now, tasksWait && atDefaultLimit(r, s.status.get())) {
 			besideCloud := !s.Paid() && slices.ContainsFunc(p.Sites(), (*Site).Paid)
 			s.status.note(defaultLimitText(cmp.Or(s.advised.Load(), r), besideCloud))
 		}

@@ -207,6 +207,8 @@ func (d *queueDriver) takeOver(report *wire.Grown) (changed bool, err error) {
 		l.queue.Adopt(time.Now(), bySize[false], false)
 		l.queue.Drop(cancelled)
 		l.follow(grown, 1)
+		l.noteSessionJobs(bySize[true], true)
+		l.noteSessionJobs(bySize[false], false)
 	})
 	return true, nil
 }

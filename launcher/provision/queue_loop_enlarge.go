@@ -30,7 +30,8 @@ type sizeReview struct {
 // session has fixed them.
 func (l *queueLoop) adapts() bool {
 	d := l.d
-	countIsFixed := d.config.Pilots > 0 || d.waitsForWork() || d.config.Shape == gat.Multi
+	hasSessionSize := d.waitsForWork() && !l.isEnlarged()
+	countIsFixed := d.config.Pilots > 0 || hasSessionSize || d.config.Shape == gat.Multi
 	return d.traits.Shell && !countIsFixed
 }
 

@@ -92,6 +92,7 @@ func (l *queueLoop) fit() {
 func (l *queueLoop) updateTerms() {
 	d := l.d
 	if !l.adapts() {
+		l.queue.Sizes.Set(queue.Terms{})
 		return
 	}
 
@@ -151,9 +152,14 @@ func (l *queueLoop) cancelSoon(ids []gat.JobID) {
 // workers are replaced. No other job may be running.
 func (p *Provisioner) Resize(needs sites.Needs) {
 	p.resized.Store(&needs)
+	p.awaitSteps()
+}
+
+// awaitSteps returns when each queue has acted on the present demand, so that [Site.MayGrow] is up to date.
+func (p *Provisioner) awaitSteps() {
 	for _, s := range p.Sites() {
 		if d, ok := s.driver.(*queueDriver); ok {
-			d.call(func(*queueLoop) {}) // wait for a step, so that [Site.MayGrow] is up to date
+			d.call(func(*queueLoop) {})
 		}
 	}
 }

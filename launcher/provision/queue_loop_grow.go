@@ -167,7 +167,7 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 		switch {
 		case !wire.IsGrowJob(string(id)):
 			return nil
-		case l.queue.Sizes.IsSpared(id):
+		case l.queue.Sizes.IsSpared(id), l.queue.Sizes.IsUnfit(id):
 			o.Sizes.SparedJobs = append(o.Sizes.SparedJobs, string(id))
 		case l.queue.Sizes.IsSmall(id), l.queue.Sizes.IsUndersized(id):
 			o.Sizes.SmallJobs = append(o.Sizes.SmallJobs, string(id))

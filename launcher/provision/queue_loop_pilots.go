@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -23,6 +24,7 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	if isRerun {
 		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)
 	}
+	l.session.pilots = append(l.session.pilots, p)
 	l.checkGrant(p)
 
 	d.deps.Observer.Lasts(time.Now(), p, l.walltime(), cmp.Or(d.config.Walltime, d.choice.longest().MaxWalltime))
@@ -74,6 +76,7 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 		l.queue.OutdateJobOf(p.ID, keepUntil)
 	}
 	l.queue.Down(time.Now(), p.ID, why)
+	l.session.pilots = slices.DeleteFunc(l.session.pilots, func(other wire.Peer) bool { return other.ID == p.ID })
 }
 
 // wasUnneeded reports whether a pilot was expected to leave for lack of work, so that its end is no setback.
@@ -99,6 +102,7 @@ func (l *queueLoop) releaseIdle() {
 	load := d.deps.Demand.Workload()
 	surplus := l.queue.Release(false)
 	leaving := l.queue.Release(load.OnlySweep && load.Waiting == 0)
+	leaving = append(leaving, l.unneededAdditions()...)
 	if len(leaving) > 0 {
 		d.deps.Node.Do(func(now mono.Instant, n *core.Node) {
 			n.Spare(now, surplus)
@@ -120,7 +124,7 @@ func (l *queueLoop) successorLead() time.Duration {
 // findEnding tells the queue which pilots of a sweep need their successors now.
 func (l *queueLoop) findEnding() {
 	d := l.d
-	if !l.isActive() || !d.deps.Demand.Workload().OnlySweep {
+	if !l.isActive() || !l.workload().OnlySweep {
 		return
 	}
 	lead := l.successorLead()

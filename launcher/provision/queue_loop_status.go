@@ -49,7 +49,9 @@ func (l *queueLoop) publish(now time.Time) {
 	})
 
 	// Notify the observer last, so that the reason is available to a job that fails for lack of pilots.
-	if d.growing.Swap(growing) != growing {
+	onlyAdds := l.isEnlarged() && l.hasOwnPilot()
+	hasChanged := d.onlyAdds.Swap(onlyAdds) != onlyAdds
+	if d.growing.Swap(growing) != growing || hasChanged {
 		d.deps.Observer.Changed()
 	}
 }

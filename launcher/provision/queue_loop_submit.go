@@ -29,6 +29,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 	}
 	l.accepted = l.accepted || len(ids) > 0
 	l.follow(ids, each)
+	l.noteSessionJobs(ids, b.small)
 	if err == nil || d.owner.work.Err() != nil {
 		return
 	}

@@ -69,6 +69,7 @@ type Site struct {
 	progressedOn   sync.Map                           // the hosts of those calls, as keys
 	notedRuns      sync.Map                           // the runs that [Site.noteWaitingResults] has reported, as keys
 	probed         atomic.Bool                        // see [Site.probe]
+	onlyAdds       atomic.Bool                        // see [Site.GrowsOnlyForSweeps]
 	standsBy       atomic.Bool                        // see [Site.standBy]
 	risk           atomic.Pointer[string]             // see [Site.Risk]
 	publicPort     atomic.Int32                       // 0, portOpen or portFailed

@@ -502,6 +502,9 @@ func (d demand) Workload() (load provision.Workload) {
 	return load
 }
 
+func (demand) Loads(string) []provision.Load           { return nil }
+func (demand) StopEnlarging(string, wire.JobID, error) {}
+
 func (d demand) Wants(time.Time, string) (wanted bool, ending int) {
 	d.locked(func() { wanted = d.wanted })
 	return wanted, 0

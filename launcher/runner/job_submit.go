@@ -75,6 +75,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 
 	j.lists.ReportInPlace(j.cfg.Sites)
 	j.run.ReportDemand()
+	j.session.Enlarge()
 	j.demand.Open()
 	if j.laterPass {
 		return nil
@@ -245,7 +246,7 @@ func commonInputs(reader *inputs.Reader, set *staging.Set, given []workload.Inpu
 // spec returns the specification of the job for its primary, without the parts that depend on its kind.
 func (j *jobRun) spec(set *staging.Set) job.Spec {
 	want := &j.job
-	requests := j.session.Requests()
+	requests := j.session.RequestsFor(want.Needs())
 	p := wire.Program{
 		Argv:             append([]string{filepath.Base(want.App)}, want.Args...),
 		WorkerOptions:    want.WorkerOptions,

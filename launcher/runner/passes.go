@@ -59,7 +59,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	j := newJobRun(old.cfg, old.sessionID, old.name, want, opts)
 
 	needs := j.job.Needs()
-	requests := r.session.Requests()
+	requests := r.session.RequestsFor(needs)
 	needs.Remaining = len(next.Tasks)
 	if r.session.Dedicated() {
 		requests = provision.Requests(j.cfg.Sites, needs)
@@ -92,7 +92,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	j.laterPass = true
 	j.earlierAttempts = queryNode(context.Background(), r.agent, func(*core.Node) int { return old.workers.lastAttempt })
 
-	if r.session.Dedicated() { // the pilots of a background session keep the size that the user has chosen
+	if r.session.Dedicated() { // any other session sizes its pilots when the job is submitted
 		r.session.Resize(needs)
 	}
 	r.enter(ctx, j)

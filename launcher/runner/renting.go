@@ -50,7 +50,8 @@ func (g *rentGuard) checkInputs(set *staging.Set) {
 // It must be called before the job is submitted.
 func (g *rentGuard) checkSessionSize(job sites.Needs) {
 	asked, clouds := g.demand.RentLimit()
-	if g.session.Dedicated() || job.Workers <= asked {
+	isSizedForJob := g.session.Dedicated() || g.session.Enlarges(job)
+	if isSizedForJob || job.Workers <= asked {
 		return
 	}
 

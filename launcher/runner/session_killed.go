@@ -16,7 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -191,7 +190,7 @@ type killedSharedSession struct {
 
 func (s *killedSharedSession) plan(j *jobRun) ([]record.Noted, error) {
 	s.pilots = pilotsFor(j)
-	s.pilots.Needs = sites.SessionNeeds(j.cfg.Request.Size) // the size that the previous launcher requested from the queues
+	s.pilots.Needs = provision.NeedsAfterTakeOver(j.cfg.Request.Size, s.pilots.Needs)
 	return provision.SizeNotes(j.cfg.Sites, s.pilots.Needs), nil
 }
 

@@ -43,13 +43,20 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 type sharedSession struct{ runner *Runner }
 
 func (s sharedSession) plan(j *jobRun) ([]record.Noted, error) {
-	if err := j.checkCapacity(s.runner.session.Requests()); err != nil {
+	needs := j.job.Needs()
+	if err := j.checkCapacity(s.runner.session.RequestsFor(needs)); err != nil {
 		return nil, s.runner.addHint(err)
+	}
+	if s.runner.session.Enlarges(needs) {
+		j.job.StartBytes = estimateStartBytes(j)
 	}
 
 	if paths := remotePaths(&j.job, j.cfg.Sites); len(paths) > 0 {
 		text := fmt.Sprintf("every host of the session must have %s", shortlist.Of(paths, 3))
 		j.job.Warnings = append(slices.Clip(j.job.Warnings), hint.Add(text, "to use only the hosts that do, add --new"))
+	}
+	if text := s.runner.session.SizeNote(needs, j.job.AllowsSite); text != "" {
+		return []record.Noted{{Text: text}}, nil
 	}
 	return nil, nil
 }

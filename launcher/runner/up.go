@@ -94,6 +94,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 	pilots := session.Pilots{
 		Needs:            needs,
 		Idle:             idle,
+		Grows:            size.Workers == 0,
 		Walltime:         cmp.Or(size.Walltime, defaultPilotTime),
 		RequiredWalltime: size.Walltime,
 		JobNetwork:       true,

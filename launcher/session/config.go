@@ -54,6 +54,8 @@ type Pilots struct {
 	// a pilot that has exited is started again when there is work. Zero means that pilots exit with their
 	// last job.
 	Idle time.Duration
+	// Grows lets sweeps add pilots; see [provision.Config].
+	Grows bool
 	// Dedicated means that the pilots are requested for one job, and that no other job runs on them.
 	Dedicated bool
 	// Stay makes pilots without an Idle time run until the session ends, because another job may follow.
@@ -85,6 +87,7 @@ func (p *Pilots) ProvisionConfig(id wire.SessionID, settings workload.Settings, 
 		HostLease:  leases.Host,
 		AgentLease: leases.Agent,
 		Idle:       p.Idle,
+		Grows:      p.Grows,
 		Stay:       p.Stay,
 		Boot:       boot.Record{Programs: p.Programs, JobNetwork: p.JobNetwork},
 		Paths:      p.Paths,

@@ -31,6 +31,7 @@ type Demand struct {
 	excluded map[wire.NodeID]error // pilots that get no more workers of the job, with the reasons
 	unfit    []string              // the paid sites at which the job would fail again, so that no more instances are rented for it
 	exceeded []error               // the reasons that were passed to [Demand.StopRenting]
+	refused  map[string]error      // why a site adds no more pilots for the sweep, by the site's name
 	opened   bool                  // the job was submitted
 	began    bool                  // the job was granted its first workers
 	stopping bool                  // see [Demand.Stop]
@@ -51,6 +52,7 @@ type Demand struct {
 // Demand registers a job that is about to be submitted. The caller must finally call [Demand.Forget].
 func (sup *Supply) Demand(id wire.JobID, j sites.Needs, needs wire.Requirements) *Demand {
 	d := &Demand{u: sup, id: id, job: j, needs: needs, excluded: make(map[wire.NodeID]error), ranks: make(map[uint32]job.Change)}
+	d.refused = make(map[string]error)
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
 	sup.demands = append(sup.demands, d)
@@ -269,6 +271,10 @@ func (d *Demand) explain(room, need int) error {
 // causes returns the reasons why sites and pilots cannot run the job's workers.
 func (d *Demand) causes() []error {
 	errs := slices.Clone(d.exceeded)
+	for _, site := range slices.Sorted(maps.Keys(d.refused)) {
+		errs = append(errs, gat.AtSite(site, d.refused[site]))
+	}
+
 	type shortfall struct{ site, text string }
 	reported := make(map[shortfall]bool)
 	pilots := slices.SortedFunc(maps.Values(d.u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })

@@ -11,6 +11,7 @@
 // The [Supply] compares the needs of the jobs with the pilots that the sites provide. Each job keeps its
 // [Demand] up to date, and the sites request pilots for the sum. When no site can provide more pilots and
 // a job does not fit on the running ones, the supply ends the job and explains why.
+// A sweep may enlarge a session whose size the user has not chosen; see [Supply.Loads].
 //
 // # Guests
 //

@@ -103,6 +103,28 @@ func (s *Session) Dedicated() bool { return s.cfg.Pilots.Dedicated }
 // [provision.Provisioner.Resize].
 func (s *Session) Resize(needs sites.Needs) { s.provisioner.Resize(needs) }
 
+// RequestsFor is like [Session.Requests], and includes the pilots that a sweep may add.
+func (s *Session) RequestsFor(job sites.Needs) []sites.PilotRequest {
+	return s.provisioner.RequestsFor(job)
+}
+
+// Enlarges reports whether any site adds pilots for a job. It counts the sites that may still turn out to have a queue.
+func (s *Session) Enlarges(job sites.Needs) bool {
+	mayEnlarge := func(config *sites.Site) bool {
+		site := s.Site(config.Name)
+		return site == nil || site.Enlarges(job)
+	}
+	return s.cfg.Pilots.Grows && job.MayEnlarge && slices.ContainsFunc(s.Sites(), mayEnlarge)
+}
+
+// Enlarge calls [provision.Provisioner.Enlarge].
+func (s *Session) Enlarge() { s.provisioner.Enlarge() }
+
+// SizeNote calls [provision.Provisioner.SizeNote].
+func (s *Session) SizeNote(job sites.Needs, allows func(site string) bool) string {
+	return s.provisioner.SizeNote(job, allows)
+}
+
 // Hubs returns a handle for using the hubs of the session's current sites.
 func (s *Session) Hubs() Hubs {
 	failure := func(name string) error {

@@ -40,7 +40,7 @@ type Supply struct {
 }
 
 // A source is a site that provides pilots. The supply holds its lock while it calls Name, MayGrow,
-// Paid, MaxWorkers, Asked, Failure and WalltimeLimit, so these must not wait or call the supply.
+// Paid, MaxWorkers, Asked, Failure, WalltimeLimit, Enlarges and GrowsOnlyForSweeps, so these must not wait or call the supply.
 type source interface {
 	Name() string
 	PilotUp(p wire.Peer)
@@ -54,6 +54,8 @@ type source interface {
 
 	Asked(sites.Needs) (pilots, workersEach int, limited bool) // see [provision.Site.Asked]
 	WalltimeLimit(needed time.Duration) string                 // see [provision.Site.WalltimeLimit]
+	Enlarges(sites.Needs) bool                                 // see [provision.Site.Enlarges]
+	GrowsOnlyForSweeps() bool                                  // see [provision.Site.GrowsOnlyForSweeps]
 }
 
 // newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.
@@ -141,7 +143,7 @@ func (sup *Supply) Workload() provision.Workload {
 		load.OnlySweep = !d.lacksOwnPilot()
 		load.Unplaced = d.unplaced()
 		load.Left = d.left
-		load.Waiting = max(0, d.work()-d.count(job.Granted, job.Staging, job.Running))
+		load.Waiting = d.waiting()
 	}
 	return load
 }
@@ -442,7 +444,7 @@ func (sup *Supply) update(f func()) {
 	growing := slices.DeleteFunc(slices.Clone(sup.sites), func(r source) bool { return !r.MayGrow() })
 	for _, d := range sup.demands {
 		d.awaitsGuests = false
-		if waiting(d) && !slices.ContainsFunc(growing, func(r source) bool { return d.mayFit(r.Name()) }) {
+		if waiting(d) && !slices.ContainsFunc(growing, d.mayGainFrom) {
 			d.failIfNoRoom()
 		}
 	}

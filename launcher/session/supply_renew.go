@@ -138,9 +138,10 @@ func (sup *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 func (sup *Supply) pilotTime() time.Duration {
 	longest := sup.walltime
 	for _, d := range sup.demands {
+		durationIsUnknown := d.job.Walltime == 0 && d.work() == cmp.Or(d.tasks, d.job.Workers)
 		switch {
 		case d.over: // the job needs no more pilots
-		case d.job.Walltime == 0 && d.began && d.work() == cmp.Or(d.tasks, d.job.Workers):
+		case durationIsUnknown && (d.began || d.mayAddPilots()):
 			return 0
 		case d.tasks > 0:
 			longest = max(longest, sweepTimes*d.job.Walltime)
@@ -174,6 +175,11 @@ func (d *Demand) Waits() bool {
 // unplaced returns the number of further workers that the job could use.
 func (d *Demand) unplaced() int {
 	return max(0, min(d.work(), d.job.Workers)-d.count(job.Granted, job.Staging, job.Running))
+}
+
+// waiting returns the number of the job's remaining workers or tasks that have no slot.
+func (d *Demand) waiting() int {
+	return max(0, d.work()-d.count(job.Granted, job.Staging, job.Running))
 }
 
 // work returns the number of workers, or tasks in a sweep, that have not ended. It is 0 for a job that is being stopped.
@@ -210,7 +216,8 @@ func (d *Demand) mayFit(site string) bool {
 		return false
 	}
 	h := d.u.seen[site]
-	return !d.outlasts(site) && (!h.idledOut || slices.ContainsFunc(h.kinds, func(p wire.Peer) bool { return d.fit(p) > 0 }))
+	mayDiffer := !h.idledOut || d.enlarges(site)
+	return !d.outlasts(site) && (mayDiffer || slices.ContainsFunc(h.kinds, func(p wire.Peer) bool { return d.fit(p) > 0 }))
 }
 
 // outlasts reports whether a worker needs more time than any pilot of a site has.

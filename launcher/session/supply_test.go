@@ -58,6 +58,10 @@ func (r *slowSource) Paid() bool      { return false }
 func (r *slowSource) Nudge()          {}
 func (r *slowSource) MaxWorkers() int { return 0 }
 func (r *slowSource) Failure() error  { return nil }
+
+func (*slowSource) GrowsOnlyForSweeps() bool  { return false }
+func (*slowSource) Enlarges(sites.Needs) bool { return false }
+
 func (r *slowSource) PilotUp(wire.Peer) {
 	<-r.counting
 	r.more = false
@@ -80,6 +84,8 @@ func (plainSource) MaxWorkers() int                      { return 0 }
 func (plainSource) Nudge()                               {}
 func (plainSource) Failure() error                       { return nil }
 func (plainSource) PilotUp(wire.Peer)                    {}
+func (plainSource) Enlarges(sites.Needs) bool            { return false }
+func (plainSource) GrowsOnlyForSweeps() bool             { return false }
 func (plainSource) WalltimeLimit(d time.Duration) string { return "limit for " + d.String() }
 
 // The site lab has room for 8 workers. Each job has 2 workers, unless it is restricted to lab.

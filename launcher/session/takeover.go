@@ -28,7 +28,8 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 
 	request := site.Request()
 	hub := site.Traits().Hub
-	if !hub && request.Count() > 1 {
+	addsPilots := sweep.job.Workers > 1 && site.Enlarges(sweep.job)
+	if !hub && (request.Count() > 1 || addsPilots) {
 		// Without a hub, the site's pilots cannot reach each other.
 		return job.Terms{Deserted: site.Deserted(), Searches: site.Searches(), Searching: site.Searching()}
 	}
@@ -51,6 +52,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		terms.Shared = now
 		terms.Queue = terms.Queue && later
 	}
+	terms.Sole = terms.Sole || addsPilots // no further job can arrive while the launcher is away
 	terms.Submits = terms.Queue && submits
 	if len(s.Requests()) > 1 { // the only site of a job may always try, because some schedulers run more workers than they have cores
 		terms.Shortfall = site.Shortfall(sweep.job.Workers, sweep.job.Cores)

@@ -35,6 +35,8 @@ type Needs struct {
 	Whole   bool // a worker can restart only together with all others
 	MPI     bool // the workers on one node should share one pilot
 
+	MayEnlarge bool // the job is a sweep for which a session may add pilots
+
 	Tasks int // the number of a sweep's tasks; 0 if unknown
 
 	// StartBytes estimates the files, packages and images that each pilot fetches or installs before its first worker starts.

@@ -245,6 +245,7 @@ func (j *Job) Needs() sites.Needs {
 	}
 	if j.Sweep != nil {
 		needs.Tasks = j.Sweep.Count()
+		needs.MayEnlarge = !j.Unlisted
 	}
 	return needs
 }

@@ -33,7 +33,8 @@ type Machines struct {
 	New bool `json:"new,omitempty"`
 
 	// Size is the amount of resources that a session for many jobs requests from queues and clouds. The
-	// default is one worker for an hour.
+	// default is one worker for an hour. Unless Size.Workers is set, a sweep adds the pilots that it would get
+	// without a session.
 	Size sites.Size `json:"size,omitzero"`
 	// Idle is how long a pilot waits for work in a session for many jobs. Zero means 10 minutes.
 	Idle time.Duration `json:"idle,omitempty"`

@@ -45,7 +45,7 @@ type Appointment struct {
 	Later       bool          `cbor:"13,keyasint,omitempty"` // the hub must not cache the files yet, and so the site is not ready
 	Place       uint8         `cbor:"14,keyasint"`           // the node's position in the order of succession, from 1
 	Gang        *GangTerms    `cbor:"15,keyasint,omitempty"` // nil for a sweep
-	Sole        bool          `cbor:"16,keyasint,omitempty"` // the session will have no other job, so it needs no idle pilots
+	Sole        bool          `cbor:"16,keyasint,omitempty"` // no idle pilots are kept for later jobs of the session
 
 	Assigned TaskSet   `cbor:"41,keyasint,omitempty"` // the tasks in Partition that pilots have; it may be incomplete
 	Partners []Partner `cbor:"40,keyasint,omitempty"` // the other sites with which the manager may exchange tasks

@@ -361,6 +361,18 @@ func (l *Launch) Warnings() (list []record.Warned) {
 	return list
 }
 
+// Notes returns the texts of the notes that the user has seen.
+func (l *Launch) Notes() (texts []string) {
+	l.w.locked(func() {
+		for _, e := range l.events {
+			if note, ok := e.Data.(record.Noted); ok {
+				texts = append(texts, note.Text)
+			}
+		}
+	})
+	return texts
+}
+
 // Ended reports whether the job's last command has ended by itself.
 func (l *Launch) Ended() (ended bool) {
 	l.w.locked(func() { ended = l.result != nil })
@@ -639,9 +651,9 @@ type Session struct {
 	jobs     sync.WaitGroup
 }
 
-// Up starts a session for the given number of workers at all sites of the world.
+// Up starts a session for the given number of workers at all sites of the world. Zero omits the flag -n.
 func (w *World) Up(workers int) *Session {
-	w.Logf("$ zorilla up -n %d", workers)
+	w.Logf("$ %s", strings.TrimSuffix(fmt.Sprint("zorilla up -n ", workers), " -n 0"))
 	s := &Session{launcher: w.newLauncher(), down: make(chan struct{})}
 	p := s.launcher
 	m := w.machinesFor(0)

@@ -105,6 +105,9 @@ func (s *Site) Refuse(d time.Duration) {
 
 var errRefused = errors.New("unable to contact the controller")
 
+// ErrNodesTooSmall is the scheduler's answer to a job that asks for more cores than a node has.
+var ErrNodesTooSmall = errors.New("requested node configuration is not available")
+
 // refuses reports whether a submission fails.
 func (q *queue) refuses(from wire.Role) (refused bool) {
 	q.site.w.locked(func() { refused = q.refusing > 0 })
@@ -435,6 +438,9 @@ func (l queueLogin) Submit(ctx context.Context, spec gat.JobSpec) (ids []gat.Job
 	}
 	if l.queue.refuses(wire.RoleLauncher) {
 		return nil, &gat.Error{Class: gat.Transient, Op: gat.OpSubmit, Err: errRefused}
+	}
+	if spec.Resources.Cores > l.queue.cores {
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Key: "cores", Err: ErrNodesTooSmall}
 	}
 
 	for range max(spec.Count, 1) {

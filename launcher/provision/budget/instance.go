@@ -580,7 +580,16 @@ func (planner *Planner) peakDemand(now time.Time, d Demand) int {
 		return isTooOld || w.workers <= want
 	})
 	planner.wanted = append(planner.wanted, wantedAt{now, want})
-	return planner.wanted[0].workers
+	peak := planner.wanted[0].workers
+	if !planner.cfg.Grows {
+		return peak
+	}
+
+	// The instances that a sweep has added must not wait for the next job. See TestSweepRentsInstancesInSession in
+	// package world.
+	_, here := planner.capacity()
+	elsewhere := planner.room(d) - here
+	return max(d.Want, min(peak, elsewhere+1))
 }
 
 // shrink releases the instances that are not needed for want workers: first those without a pilot, then those without

@@ -51,6 +51,7 @@ type Config struct {
 	After       time.Duration // how long the unpaid sites must lack capacity before this site orders instances
 	Idle        time.Duration // how long an instance may have no worker
 	Linger      bool          // more jobs may come: retain instances for Idle after they were last needed
+	Grows       bool          // sweeps may enlarge the site, so Linger retains only one instance; see [Demand].Enlarged
 	Private     bool          // instances have no public address
 	Spot        bool
 	Fleets      bool // the provider supports fleets, which are groups of instances that it terminates at an expiry time; see [iaas.Catalogue]
@@ -60,6 +61,9 @@ type Config struct {
 	// no effect unless it is longer than Lifetime.
 	HeadLifetime time.Duration
 }
+
+// A Size has the limits of a site. Its fields are those of [Config].
+type Size struct{ Instances, Workers int }
 
 // Demand describes the jobs' need for workers at one moment.
 type Demand struct {
@@ -72,6 +76,9 @@ type Demand struct {
 	// Asked is the number of workers that the sites which cost nothing have or were asked for, if a default limit
 	// keeps the run from asking for more. Otherwise it is 0. Workers beyond that number are not a shortage.
 	Asked int
+
+	// Enlarged replaces the site's own limits, unless it is zero. The spending caps stay the same.
+	Enlarged Size
 
 	Elsewhere bool // a job that may not run at this site has pilots that cost nothing, which may need a public hub
 	Sole      bool // no other cloud site may run the jobs that may run at this site
@@ -108,6 +115,7 @@ type Effects struct {
 // for concurrent use.
 type Planner struct {
 	cfg    Config
+	own    Size // the limits in cfg while no sweep enlarges the site
 	budget *Budget
 	fx     Effects
 
@@ -155,6 +163,7 @@ func (b *Budget) Add(cfg Config) *Planner {
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.MinLifetime = max(cfg.MinLifetime, time.Second)
 	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), noCapacityUntil: make(map[market]time.Time)}
+	s.own = Size{Instances: cfg.Instances, Workers: cfg.Workers}
 	s.orderable = s.Quote(1, 1).workers() // set now, so that more expensive sites wait for this site even before its first Tick
 	b.sites = append(b.sites, s)
 	return s
@@ -163,6 +172,9 @@ func (b *Budget) Add(cfg Config) *Planner {
 // Tick returns the actions to perform now. Call it about once a second, and after reporting the result of
 // an action.
 func (planner *Planner) Tick(now time.Time, d Demand) Effects {
+	size := cmp.Or(d.Enlarged, planner.own)
+	planner.cfg.Instances = size.Instances
+	planner.cfg.Workers = size.Workers
 	if d.Asked > 0 {
 		d.Want = min(d.Want, d.Asked)
 	}

@@ -38,6 +38,9 @@ type Ends struct {
 // hasRevoked reports whether a person has cancelled a job.
 func (e *Ends) hasRevoked() bool { return e.maxWorkers != unlimited }
 
+// ForgetRevoked lifts the limit that a person's cancellations have set. The work for which those jobs were submitted has ended.
+func (e *Ends) ForgetRevoked() { e.maxWorkers = unlimited }
+
 // A loss is the state of a job that has lost a pilot.
 type loss struct {
 	unexplained bool          // the queue waits for the scheduler's reason

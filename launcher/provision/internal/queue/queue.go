@@ -140,6 +140,7 @@ type pilot struct {
 	reportedJob gat.JobID // the job ID that the pilot reported
 	offered     int       // the cores that the pilot offers
 	since       time.Time
+	role        Role
 	spared      bool // the pilot is not needed, and should get no further work
 	released    bool // see [Queue.Release]
 }
@@ -513,6 +514,14 @@ func (q *Queue) SetJoin(d time.Duration) { q.lim.Join = d }
 
 // GiveUp stops all submissions and cancels the queued jobs. Only the first error is retained.
 func (q *Queue) GiveUp(err error) { q.close(err) }
+
+// Reopen resumes the submissions of a queue that was given up. The caller is about to request other pilots.
+func (q *Queue) Reopen() {
+	q.closed = nil
+	q.lastErr = nil
+	q.failed = 0
+	q.ordinary = submitter{}
+}
 
 // Postpone records that a submission was not made for a reason unrelated to the scheduler. It is retried
 // after a short delay.

@@ -121,8 +121,38 @@ func (s *Sizes) running() (workers int) {
 	return workers
 }
 
-// keeps reports whether a connected pilot of the job will stay.
-func (j *job) keeps(p pilot) bool { return !j.cancelled && !j.revoked && !p.spared }
+// keeps reports whether a connected pilot of the job will stay, and can run the workers.
+func (j *job) keeps(p pilot) bool {
+	isCancelled := j.cancelled || j.revoked
+	return !isCancelled && !p.spared && p.role != Unfit
+}
+
+// A Role says how a connected pilot relates to the job for which the next pilots are sized. It matters only in a session
+// with several jobs.
+type Role int
+
+// The roles of a pilot.
+const (
+	Dedicated Role = iota // the pilot counts towards the target, and is spared if it is surplus
+	Shared                // it counts, and is never surplus, because other jobs need it
+	Unfit                 // it cannot run the job, so it neither counts nor is surplus
+)
+
+// SetRoles replaces the roles of the connected pilots.
+func (s *Sizes) SetRoles(roles map[wire.NodeID]Role) {
+	for _, j := range s.q.order {
+		for node, p := range j.up {
+			p.role = roles[node]
+			j.up[node] = p
+		}
+	}
+}
+
+// IsUnfit reports whether a job has a pilot with the role [Unfit].
+func (s *Sizes) IsUnfit(id gat.JobID) bool {
+	j := s.q.jobs[id]
+	return j != nil && slices.ContainsFunc(slices.Collect(maps.Values(j.up)), func(p pilot) bool { return p.role == Unfit })
+}
 
 // missing returns the workers for which no connected pilot has room. It is negative if there is room for too many.
 func (s *Sizes) missing() int { return s.target() + s.successors() - s.running() }
@@ -344,7 +374,8 @@ func (s *Sizes) spareSurplus() {
 	for _, j := range slices.Backward(staying) {
 		for _, p := range j.up {
 			workers := s.workersOf(j, p)
-			if !p.spared && workers <= surplus {
+			mayLeave := !p.spared && p.role == Dedicated
+			if mayLeave && workers <= surplus {
 				j.spare()
 				surplus -= workers
 			}
