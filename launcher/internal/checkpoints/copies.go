@@ -78,6 +78,10 @@ func (tr *Tracker) run(ctx context.Context) {
 // findHubs updates the list of the hubs that can be depots.
 func (tr *Tracker) findHubs(ctx context.Context) {
 	peers := tr.Peers(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+
 	defer tr.change()()
 	tr.hubs = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role != wire.RoleHub || tr.Lease(p.Site) == 0 || tr.isLocal(p.Site) })
 	slices.SortFunc(tr.hubs, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })

@@ -63,6 +63,12 @@ func (tr *Tracker) pollPilots(ctx context.Context) {
 		silent = tr.Silent(ctx, peers)
 	}
 
+	// The answers are empty if the job's end has interrupted the poll. A forgotten pilot would be told to delete the only
+	// copy of a checkpoint. See TestInterruptedPollForgetsNoNode.
+	if ctx.Err() != nil {
+		return
+	}
+
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	contacts := make(map[wire.NodeID]*contact, len(peers))

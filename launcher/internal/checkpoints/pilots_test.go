@@ -1,6 +1,7 @@
 package checkpoints
 
 import (
+	"context"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -83,5 +84,22 @@ func TestRetainedCheckpointOutlivesPilot(t *testing.T) {
 	clear(tr.contacts)
 	if !tr.SitesHaveUnstored() {
 		t.Error("the checkpoint is forgotten")
+	}
+}
+
+// The end of a job may interrupt a poll, whose empty answer then says nothing about the nodes.
+func TestInterruptedPollForgetsNoNode(t *testing.T) {
+	tr := newSweepTracker(t)
+	tr.Peers = noPeers
+	pilot := pilotAt("das")
+	tr.contacts = map[wire.NodeID]*contact{pilot.ID: {pilot: pilot}}
+	tr.hubs = []wire.Peer{somewhere}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	tr.findHubs(ctx)
+	tr.pollPilots(ctx)
+	if len(tr.contacts) != 1 || len(tr.hubs) != 1 {
+		t.Errorf("the tracker knows %d pilots and %d hubs, want one of each", len(tr.contacts), len(tr.hubs))
 	}
 }

@@ -54,7 +54,7 @@ type Config struct {
 	Name   func(rank uint32) string    // returns a directory name such as "worker-0"; in a sweep, rank is the task's index
 	Globs  glob.List
 	Node   *replica.Node
-	Peers  func(context.Context) []wire.Peer // returns the nodes that are up
+	Peers  func(context.Context) []wire.Peer // returns the nodes that are up, or none if the context has ended
 	Lease  func(site string) time.Duration   // returns how long the site's hub stores checkpoints without the launcher; 0 means it stores none
 	Emit   func(record.EventData)
 	Warn   func(rank uint32, text string)
