@@ -12,6 +12,7 @@
 //	POST /v1/run/tail              the end of the output of a running task
 //	POST /v1/run/extracted         add columns to finished tasks
 //	POST /v1/run/cancel            end the run
+//	POST /v1/run/update     stream change the limits or the sites of the run
 //	POST /v1/run/redial     stream log in again to detached sites
 //	POST /v1/run/forget            record that undelivered results have left their host
 //	GET  /v1/run/guests            the invitations and guests of its session

@@ -24,6 +24,7 @@ const (
 	tailRoute        Route[TailRequest, Tail]          = "POST /v1/run/tail"
 	extractedRoute   Route[ExtractedBatch, []int]      = "POST /v1/run/extracted"
 	cancelTasksRoute Route[CancelRequest, CancelReply] = "POST /v1/run/cancel-tasks"
+	updateRoute      StreamRoute[Update, UpdateReply]  = "POST /v1/run/update"
 )
 
 // A StopRequest asks to end a run or a session.
@@ -66,6 +67,8 @@ type RunActions struct {
 	SetExtracted func(ExtractedBatch) ([]int, error)
 	// CancelTasks cancels tasks; see [RunClient.CancelTasks]. It is nil if the run is not a sweep.
 	CancelTasks func(ctx context.Context, request CancelRequest) (CancelReply, error)
+	// Update changes the run or its session; see [RunClient.Update].
+	Update func(ctx context.Context, u Update, client *Stream) (UpdateReply, error)
 	// Guests manages the guests of the session.
 	Guests Inviter
 }
@@ -93,6 +96,7 @@ func runAPI(dir *record.Dir, actions RunActions) *API {
 	tailRoute.Handle(api, h.tail)
 	extractedRoute.Handle(api, h.extracted)
 	cancelTasksRoute.Handle(api, h.cancelTasks)
+	updateRoute.Handle(api, h.update)
 	guestsRoute.Handle(api, h.guests)
 	inviteRoute.Handle(api, h.invite)
 	revokeRoute.Handle(api, h.revoke)

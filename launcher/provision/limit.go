@@ -35,10 +35,11 @@ func (s *Site) UpdateLimit() {
 	}
 
 	var workers int
-	slots := cmp.Or(s.request.Slots, s.request.Cores)
+	r := s.allowed()
+	slots := cmp.Or(r.Slots, r.Cores)
 	known := slots > 0
 	if known {
-		workers = s.request.Count() * fit(slots, s.request.Cores)
+		workers = r.Count() * fit(slots, r.Cores)
 	} else {
 		workers, known = s.driver.capacity(func(cores int) int { return fit(cores, cores) })
 	}
@@ -58,6 +59,9 @@ func (s *Site) UpdateLimit() {
 		s.deps.Node.Do(func(_ mono.Instant, n *core.Node) { n.Allot(s.Name(), workers) })
 	}
 }
+
+// allowed returns the largest request that the site has had. Its pilots may still be running.
+func (s *Site) allowed() *sites.PilotRequest { return cmp.Or(s.enlarged.Load(), &s.request) }
 
 // Shortfall returns how many of the given workers would not fit in the site's queues even if those were empty. All are
 // missing until the scheduler has been asked. It returns 0 for a site without queues, or if their size is unknown.

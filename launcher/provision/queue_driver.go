@@ -205,7 +205,7 @@ func (d *queueDriver) capacity(fit func(cores int) int) (workers int, known bool
 	if cores == 0 {
 		return 0, false
 	}
-	return d.request.Count() * fit(cores), true
+	return d.allowed().Count() * fit(cores), true
 }
 
 func (d *queueDriver) stop(err error) {

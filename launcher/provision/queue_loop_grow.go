@@ -26,7 +26,9 @@ type growth struct {
 	first     time.Time   // no order is sent before this time
 	sending   bool        // an order is being sent to the hub
 	to        wire.NodeID // the hub that the last order was sent to
-	notBefore time.Time   // earliest time of the next order to the same hub
+	sentAt    time.Time   // when that was
+	notBefore time.Time   // earliest time of the next order to the same hub, after a failure
+	hurries   bool        // the hub lacks a change that the user has made
 
 	settled chan struct{} // closed when the hub needs no further order; nil unless [Site.AwaitHubOrder] waits for that
 }
@@ -69,6 +71,7 @@ func (g *growth) usesToken(name string) bool {
 
 // settle ends the waits for the hub's order.
 func (g *growth) settle() {
+	g.hurries = false
 	if g.settled != nil {
 		close(g.settled)
 		g.settled = nil
@@ -133,12 +136,17 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 		g.settle()
 		return now.Add(growRenew / 4)
 	}
-	if g.to == hub && now.Before(g.notBefore) {
-		return g.notBefore
+	due := g.sentAt.Add(g.orderPause())
+	if g.notBefore.After(due) {
+		due = g.notBefore
+	}
+	if g.to == hub && now.Before(due) {
+		return due
 	}
 
 	o.Seq = g.order.Seq + 1
-	g.notBefore = now.Add(growPause)
+	g.sentAt = now
+	g.notBefore = time.Time{}
 	g.sending = true
 	g.to = hub
 	withSmall := l.queue.Sizes.Terms().Small

@@ -75,6 +75,7 @@ type Site struct {
 	publicPort     atomic.Int32                       // 0, portOpen or portFailed
 	queues         atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
 	advised        atomic.Pointer[sites.PilotRequest] // the size of pilots that a hint suggests for getting more; nil means that of [Site.sized]
+	enlarged       atomic.Pointer[sites.PilotRequest] // see [Site.allowed]; nil until the user asks for more pilots
 	fitted         atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
 
 	hasEarlierPilots atomic.Bool // see [Site.HasEarlierPilots]

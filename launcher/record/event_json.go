@@ -147,6 +147,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[FilesChanged](line)
 	case "tasks_cancelled":
 		e.Data, err = decodeAs[TasksCancelled](line)
+	case "run_updated":
+		e.Data, err = decodeAs[RunUpdated](line)
 	case "tasks_requeued":
 		e.Data, err = decodeAs[TasksRequeued](line)
 	case "tasks_extracted":

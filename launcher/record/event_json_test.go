@@ -46,6 +46,7 @@ func TestEventJSON(t *testing.T) {
 			`"run","app":"a","workers":2,"min":1,"out":"/o","sites":["x"],"sweep":{"tasks":3,"first":"a 1"}}`},
 		{record.TasksEnded{Site: "x", Host: "h", Tasks: []record.TaskEnded{{Task: 1, Seconds: 0.5, Result: "0.7"}, {Task: 2, Exit: 1, Reason: "no"}}},
 			`"tasks","site":"x","host":"h","tasks":[{"task":1,"exit":0,"seconds":0.5,"result":"0.7"},{"task":2,"exit":1,"seconds":0,"reason":"no"}]}`},
+		{record.RunUpdated{Change: record.ChangeJobs, Count: 2}, `"run_updated","change":"jobs","count":2}`},
 		{record.TasksCancelled{Numbers: []int{2, 3}, Dropped: true, Done: 1}, `"tasks_cancelled","numbers":[2,3],"dropped":true,"done":1}`},
 		{record.TasksRequeued{Site: "x", Host: "h", Tasks: 5, Failed: 5, Reason: "r"}, `"tasks_requeued","site":"x","host":"h","tasks":5,"failed":5,"reason":"r"}`},
 		{record.Transferred{Site: "x", Up: 1, Down: 2}, `"transfer","site":"x","up":1,"down":2}`},

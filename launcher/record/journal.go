@@ -98,7 +98,7 @@ func (j *Journal) Write(e Event) error {
 	}
 
 	switch e.Data.(type) {
-	case RunStarted, RunEnded, TasksEnded, TasksRequeued, TasksExtracted, TasksCancelled: // these events are always written
+	case RunStarted, RunUpdated, RunEnded, TasksEnded, TasksRequeued, TasksExtracted, TasksCancelled: // these events are always written
 	default:
 		if j.optional > maxOptional {
 			return nil

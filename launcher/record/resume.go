@@ -70,6 +70,9 @@ type SavedJob struct {
 	Packages wire.Digest
 	Command  []byte // the resolved job, in the encoding of the first launcher
 
+	// Workers replaces the number of a sweep's workers in Command, if the user has changed -j.
+	Workers int `json:",omitempty"`
+
 	// StreamsStdin is set if the job's standard input is a pipe of the first launcher.
 	StreamsStdin bool `json:",omitempty"`
 

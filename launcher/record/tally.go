@@ -141,6 +141,10 @@ func (t *Tally) Add(e Event) {
 	t.Meter.add(e, t.Tasks != nil)
 
 	switch d := e.Data.(type) {
+	case RunUpdated:
+		if d.Change == ChangeJobs {
+			t.Run.Workers = d.Count
+		}
 	case RunStarted:
 		t.Readiness = "" // a launcher that takes over makes its own statement
 		// A second RunStarted occurs when another launcher takes the run over.

@@ -77,6 +77,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	j.run.ReportDemand()
 	j.session.Enlarge()
 	j.demand.Open()
+	j.submitted.Store(true)
 	if j.laterPass {
 		return nil
 	}
@@ -153,6 +154,9 @@ func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
 			j.workers.changed(e)
 		}
 		answer <- errors.Join(startErr, n.Submit(now, spec))
+		if j.limit > 0 {
+			core.LimitWorkers(n, now, j.jobID, j.job.Workers)
+		}
 	})
 	if err != nil {
 		return err

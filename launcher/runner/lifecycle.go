@@ -123,7 +123,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 // execute submits a job that has entered the session, and waits for its end.
 func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core.JobEnded, err error) {
 	if !j.job.Unlisted && !j.laterPass {
-		j.control, err = r.serveControl(j.record, j.cancel, j.run.AddActions)
+		j.control, err = r.serveControl(j.record, j.name, j.cancel, j.run.AddActions)
 		if err != nil {
 			j.events.Emit(record.ErrorWarning("", err))
 		}

@@ -50,7 +50,8 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	want := old.job
 	opts := old.opts
 	want.Memory = next.Memory
-	want.Workers = min(want.Workers, len(next.Tasks))
+	limit := r.limitOf(old)
+	want.Workers = min(cmp.Or(limit, want.Workers), len(next.Tasks))
 	want.Out = old.out.Path
 	want.Resume = false
 	want.Same = false
@@ -89,6 +90,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	j.jobFiles = old.jobFiles
 	j.requests = old.requests
 	j.meter = old.meter
+	j.limit = limit
 	j.laterPass = true
 	j.earlierAttempts = queryNode(context.Background(), r.agent, func(*core.Node) int { return old.workers.lastAttempt })
 

@@ -52,6 +52,8 @@ type Runner struct {
 	startSites func() error
 	adding     sync.Mutex // serializes AddSite, so that keys and session list the sites in the same order
 
+	updating chan struct{} // semaphore that admits one update at a time, and guards [jobRun].limit
+
 	slots    chan struct{}  // semaphore that limits the running jobs to MaxJobs
 	calls    sync.WaitGroup // running calls of RunJob
 	stopping chan struct{}  // closed when no more jobs are accepted
@@ -82,6 +84,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		jobs:          jobs,
 		replicas:      replica.New(versions),
 		slots:         make(chan struct{}, MaxJobs),
+		updating:      make(chan struct{}, 1),
 		stopping:      make(chan struct{}),
 		done:          make(chan struct{}),
 		lastUse:       time.Now().Round(0),
@@ -221,9 +224,12 @@ func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
 }
 
 // serveControl opens the socket in a run's state directory through which other zorilla commands control
-// the run. AddActions adds those of a job, and may be nil.
-func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool), addActions func(*control.RunActions)) (*control.Server, error) {
+// the run. For the socket of a job, run is its name and addActions adds its actions. Otherwise they are empty.
+func (r *Runner) serveControl(dir *record.Dir, run string, cancel func(now bool), addActions func(*control.RunActions)) (*control.Server, error) {
 	actions := control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay, Guests: r.session.Guests}
+	actions.Update = func(ctx context.Context, u control.Update, client *control.Stream) (control.UpdateReply, error) {
+		return r.update(ctx, run, u, client)
+	}
 	if addActions != nil {
 		addActions(&actions)
 	}

@@ -56,6 +56,10 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 	j.job.Stdin = j.job.Path(saved.Stdin)
 	j.job.StdinFrom = nil
 	j.job.StreamsStdin = saved.StreamsStdin
+	if saved.Workers > 0 {
+		j.limit = saved.Workers
+		j.job.Workers = saved.Workers
+	}
 	j.largeArgs, err = inputs.LargeArguments(&j.job)
 	if err != nil {
 		rec.closeRecord(nil)
@@ -167,6 +171,7 @@ func (s *killedDedicatedSession) openRecord(j *jobRun) error {
 	if err := s.reopen(j, j.opts.Events); err != nil {
 		return err
 	}
+	s.pilots.Needs.Workers = j.job.Workers // the user may have changed -j
 	j.events = s.record.events
 	j.record = s.record.dir
 	return nil
@@ -225,7 +230,7 @@ func (s *killedSharedSession) start(ctx context.Context, j *jobRun) (*Runner, er
 		return nil, err
 	}
 
-	s.server, err = r.serveControl(s.record.dir, j.cancel, nil)
+	s.server, err = r.serveControl(s.record.dir, "", j.cancel, nil)
 	if err != nil {
 		r.leave()
 		return nil, err

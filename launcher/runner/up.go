@@ -71,7 +71,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	var server *control.Server
 	err = r.startSites()
 	if err == nil {
-		server, err = r.serveControl(rec.dir, r.Stop, nil)
+		server, err = r.serveControl(rec.dir, "", r.Stop, nil)
 	}
 	if err != nil {
 		r.finish(nil, err)

@@ -46,6 +46,7 @@ type Demand struct {
 	noRoomSince  time.Time // when the job first had no room and no site could provide more; zero before that
 
 	tasks, left   int       // a sweep's number of tasks at its start, and now
+	finishing     int       // see [Demand.SetFinishing]
 	lastSatisfied time.Time // when the job last had all the workers that it wanted
 }
 
@@ -77,6 +78,31 @@ func (d *Demand) Open() {
 		}
 	})
 	d.u.nudge()
+}
+
+// SetWorkers changes the number of workers that a sweep wants.
+func (d *Demand) SetWorkers(n int) {
+	d.u.update(func() { d.job.Workers = n })
+	d.u.nudge()
+}
+
+// SetFinishing sets the number of a sweep's tasks that need no worker, because one that has lost its rank runs them.
+func (d *Demand) SetFinishing(tasks int) {
+	d.u.mu.Lock()
+	changed := d.finishing != tasks
+	d.finishing = tasks
+	d.u.mu.Unlock()
+
+	if changed {
+		d.u.nudge()
+	}
+}
+
+// Workers returns the number of workers that the job wants.
+func (d *Demand) Workers() int {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+	return d.job.Workers
 }
 
 // Granted records that the job has been granted workers.

@@ -125,6 +125,12 @@ func (s *Session) SizeNote(job sites.Needs, allows func(site string) bool) strin
 	return s.provisioner.SizeNote(job, allows)
 }
 
+// SetWorkers makes queues provide pilots for another number of workers; see [provision.Provisioner.SetWorkers].
+func (s *Session) SetWorkers(n int) { s.provisioner.SetWorkers(n) }
+
+// UnawareHubs calls [provision.Provisioner.UnawareHubs].
+func (s *Session) UnawareHubs() []string { return s.provisioner.UnawareHubs() }
+
 // Hubs returns a handle for using the hubs of the session's current sites.
 func (s *Session) Hubs() Hubs {
 	failure := func(name string) error {

@@ -191,7 +191,7 @@ func (d *Demand) work() int {
 		return max(d.left, 1+d.count(job.Granted, job.Staging, job.Running))
 	}
 	if d.tasks > 0 {
-		return d.left
+		return max(0, d.left-d.finishing)
 	}
 	return d.job.Workers - d.count(job.Exited, job.Done)
 }

@@ -55,7 +55,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	terms.Sole = terms.Sole || addsPilots // no further job can arrive while the launcher is away
 	terms.Submits = terms.Queue && submits
 	if len(s.Requests()) > 1 { // the only site of a job may always try, because some schedulers run more workers than they have cores
-		terms.Shortfall = site.Shortfall(sweep.job.Workers, sweep.job.Cores)
+		terms.Shortfall = site.Shortfall(sweep.Workers(), sweep.job.Cores)
 	}
 	return terms
 }

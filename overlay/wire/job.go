@@ -370,6 +370,11 @@ type Stop struct {
 	Keep   bool   `cbor:"4,keyasint,omitempty"`
 	Now    bool   `cbor:"5,keyasint,omitempty"` // skip the grace period
 	Reason Reason `cbor:"6,keyasint,omitzero"`
+
+	// AfterTask lets the workers of a sweep finish their tasks. They lose their ranks, and are reported as gone at once.
+	AfterTask bool `cbor:"7,keyasint,omitempty"`
+	// Unranked also ends the workers that are finishing their tasks without a rank.
+	Unranked bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -377,7 +382,7 @@ func (*Stop) Kind() Kind { return KindStop }
 
 // Validate implements [Message].
 func (s *Stop) Validate() error {
-	if len(s.Workers) == 0 {
+	if len(s.Workers) == 0 && !s.Unranked {
 		return invalidf("stop request lists no workers")
 	}
 	return firstError(checkAttempts(s.Workers), s.Reason.Validate())

@@ -55,6 +55,7 @@ var messageTypes = typesByKind(
 	new(CancelTasks),
 	new(TasksCancelled),
 	new(ResultsLost),
+	new(Appointed),
 	new(Open),
 	new(Accepted),
 	new(Lane),

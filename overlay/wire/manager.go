@@ -52,6 +52,10 @@ type Appointment struct {
 
 	// Assignees lists all pilots that have tasks in Assigned. It is empty if they are unknown, or too many.
 	Assignees []NodeID `cbor:"42,keyasint,omitempty"`
+
+	// Revision is 0 until the user changes the limits of a running sweep, and grows with each change. The manager
+	// confirms it with [Appointed].
+	Revision uint32 `cbor:"43,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -76,6 +80,21 @@ func (a *Appointment) Validate() error {
 		checkTime("lease", a.Lease), checkTime("lease", a.WorkerLease), checkTime("heartbeat interval", a.Beat))
 }
 
+// KindAppointed is the kind of [Appointed].
+const KindAppointed Kind = 0xbf
+
+// Appointed tells a launcher that a standby manager has an [Appointment] with the given revision.
+type Appointed struct {
+	Job      JobID  `cbor:"1,keyasint"`
+	Revision uint32 `cbor:"2,keyasint"`
+}
+
+// Kind implements [Message].
+func (*Appointed) Kind() Kind { return KindAppointed }
+
+// Validate implements [Message].
+func (*Appointed) Validate() error { return nil }
+
 // Rejoin reports a node's state in a sweep to the node that has taken over the sweep's management. The
 // node repeats it until [Rejoined] arrives, and then reports again all task results that have not reached
 // the launcher.
@@ -89,6 +108,7 @@ type Rejoin struct {
 	Held      []HeldTasks `cbor:"7,keyasint,omitempty"` // the tasks that the pilot is running, followed by those that wait to start
 	Done      TaskSet     `cbor:"8,keyasint,omitempty"` // the latest tasks whose results reached the launcher
 	Lifetime  Lifetime    `cbor:"9,keyasint,omitzero"`
+	Unranked  uint32      `cbor:"10,keyasint,omitempty"` // the further workers, which exit after their current tasks
 }
 
 // HeldTasks is a range of tasks for which a pilot has not yet reported results.
@@ -102,7 +122,7 @@ func (*Rejoin) Kind() Kind { return KindRejoin }
 
 // Validate implements [Message].
 func (r *Rejoin) Validate() error {
-	tooLarge := r.Workers > MaxSlots || len(r.Held) > MaxTaskRanges
+	tooLarge := max(r.Workers, r.Unranked) > MaxSlots || len(r.Held) > MaxTaskRanges
 	if r.Life == 0 || r.Delivered > r.Last || tooLarge {
 		return invalidf("pilot's report to a sweep's new primary is out of range: restart counter %d, %d workers, %d of %d result groups delivered, %d task ranges", r.Life, r.Workers, r.Delivered, r.Last, len(r.Held))
 	}
@@ -127,6 +147,8 @@ type Rejoined struct {
 	Life    uint64    `cbor:"2,keyasint"`
 	Term    uint32    `cbor:"3,keyasint"` // the pilot's new generation number for task assignments; see [Tasks].Term
 	Workers []Attempt `cbor:"4,keyasint,omitempty"`
+
+	AfterTask bool `cbor:"5,keyasint,omitempty"` // the workers that get no rank first finish their tasks
 }
 
 // Kind implements [Message].

@@ -117,6 +117,7 @@ var samples = []wire.Message{
 	&wire.SiteTasks{Job: jobID, Tasks: wire.TaskSetOf([]wire.Range{{First: 2, Count: 3}})},
 	&wire.CancelTasks{Job: jobID, Seq: 2, Tasks: wire.TaskSetOf([]wire.Range{{First: 2, Count: 3}})},
 	&wire.TasksCancelled{Job: jobID, Seq: 2},
+	&wire.Appointed{Job: jobID, Revision: 2},
 	&wire.Delivered{Job: jobID, Done: wire.TaskSetOf([]wire.Range{{First: 2, Count: 3}})},
 	&wire.Rejoined{Job: jobID, Life: 3, Term: 2, Workers: []wire.Attempt{{Rank: 1, Attempt: 2}}},
 	&wire.Open{Dst: id(3), Src: id(4), Stream: wire.StreamFetch, Hops: 8, Hubs: []wire.NodeID{id(5), id(6)}, Route: []wire.NodeID{id(7), id(5)},

@@ -33,6 +33,10 @@ type appointer struct {
 
 	delivered []uint32 // the delivered tasks or ranks that have not been announced to the managers
 
+	revision  uint32                 // see [wire.Appointment]
+	confirmed map[wire.NodeID]uint32 // the revision that each manager has
+	stranded  int                    // see [appointer.reviseAfterReturns]
+
 	submitted  mono.Instant
 	last, next mono.Instant // when appointments were last sent, and when they are due
 }
@@ -56,6 +60,7 @@ func newAppointer(now mono.Instant, overlay *member.Node, spec *job.Spec) *appoi
 		lostAt:    make(map[string]mono.Instant),
 		contacts:  make(map[string]contact),
 		coverage:  make(map[string]SiteCovered),
+		confirmed: make(map[wire.NodeID]uint32),
 		submitted: now,
 	}
 	if spec.Sweep != nil {
@@ -310,6 +315,7 @@ func (js *jobs) appoint(now mono.Instant, p *primary) {
 	a.watchSites()
 	a.withholdFromSilent(now)
 	a.hurryAfterOverlap()
+	a.reviseAfterReturns(now)
 	if !a.due(now) {
 		return
 	}
@@ -352,6 +358,7 @@ func (a *appointer) appointForSweep() (changes []SiteCovered) {
 	for i, appointment := range a.primary.Sweep().Appointments(a.sites, a.overlay.Config.Near) {
 		site := a.sites[i].Name
 		appointment.Partners = partners[site]
+		appointment.Revision = a.revision
 		a.send(appointment, a.managers[site], func(i int) int { return i + 1 })
 
 		old := a.coverage[site]

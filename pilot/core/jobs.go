@@ -116,6 +116,8 @@ func (js *jobs) receiveJob(now mono.Instant, from wire.NodeID, site string, m wi
 		js.receiveFound(now, from, m)
 	case *wire.Appointment:
 		js.receiveAppointment(now, from, m)
+	case *wire.Appointed:
+		js.receiveAppointed(from, m)
 	case *wire.Ranks:
 		js.receiveRanks(now, from, m)
 	case *wire.Delivered:

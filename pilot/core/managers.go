@@ -277,6 +277,9 @@ func (js *jobs) receiveAppointment(now mono.Instant, from wire.NodeID, a *wire.A
 	role.leader = from
 	role.leaderSeenAt = now
 	role.age = 0
+	if a.Revision > 0 && from == m.By {
+		js.overlay.Send(from, &wire.Appointed{Job: m.Job, Revision: a.Revision})
+	}
 
 	fx := js.out.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a, first})

@@ -65,6 +65,7 @@ type Launch struct {
 	statedAt     time.Time // when the run last said which sites can continue
 	stalls       map[*Site]stall
 	cancelled    map[string]cancellation // by the name of the task's directory
+	atOnce       int                     // the present value of -j; 0 means no limit
 	isSelective  bool                    // the last rerun has a selector
 
 	isHidden           bool // see [Launch.HideOutput]
@@ -97,7 +98,7 @@ func (j Job) String() string {
 }
 
 func (w *World) newLaunch(job Job) *Launch {
-	l := &Launch{w: w, job: job, stalls: make(map[*Site]stall), cancelled: make(map[string]cancellation)}
+	l := &Launch{w: w, job: job, atOnce: job.AtOnce, stalls: make(map[*Site]stall), cancelled: make(map[string]cancellation)}
 	w.update(func() {
 		l.index = len(w.runs)
 		w.runs = append(w.runs, l)
@@ -242,6 +243,8 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	switch d := e.Data.(type) {
 	case record.RunStarted:
 		l.w.update(func() { l.id = e.Run })
+	case record.RunUpdated:
+		l.w.update(func() { l.noteUpdated(d) })
 	case record.TasksCancelled:
 		l.w.update(func() { l.noteCancelled(d) })
 	case record.Warned:
@@ -593,6 +596,7 @@ func (l *Launch) RerunWith(edit func(*workload.Earlier)) {
 	edit(r.Spec.Earlier)
 	r.Machines = l.w.machinesFor(l.job.Lease)
 	l.w.locked(func() {
+		l.atOnce = l.job.AtOnce
 		l.isSelective = r.Spec.Earlier.Selector != nil
 		l.session = nil
 		if l.stoppedAt.After(l.rerunAt) {

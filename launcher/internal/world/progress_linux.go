@@ -78,12 +78,12 @@ func (l *Launch) leftNewHubAt(s *Site) bool {
 // isStalledAt reports whether a site has an idle slot for waiting work. The caller holds w.mu.
 func (l *Launch) isStalledAt(s *Site) bool {
 	waiting, running := l.waitingWork()
-	if l.job.AtOnce > 0 && running >= l.job.AtOnce {
+	if l.atOnce > 0 && running >= l.atOnce {
 		return false
 	}
 
 	// The limit of %N is divided among the sites, so a site that runs one program may have reached its part.
-	isDivided := l.job.AtOnce > 0 && len(l.w.sites) > 1
+	isDivided := l.atOnce > 0 && len(l.w.sites) > 1
 	isAtLimit := func(s *Site) bool {
 		return isDivided && slices.ContainsFunc(s.alive(wire.RolePilot), func(p *Process) bool { return p.programs() > 0 })
 	}

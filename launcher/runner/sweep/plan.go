@@ -66,10 +66,7 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 	}
 
 	if job.Workers == 0 {
-		job.Workers = min(list.Count(), maxWorkers)
-		if list.MaxConcurrent > 0 {
-			job.Workers = min(job.Workers, list.MaxConcurrent)
-		}
+		job.Workers = Workers(list, list.MaxConcurrent)
 	}
 	job.Min = 1
 
@@ -115,6 +112,11 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 	p.review = &review{job: job, saved: p.rows, rows: make(map[int]tasks.Row), reasons: make(map[int]string)}
 	p.remaining = max(1, p.review.remaining())
 	return p, nil
+}
+
+// Workers returns the number of workers that a sweep wants with the given value of -j. Zero means no limit.
+func Workers(list *tasks.Sweep, limit int) int {
+	return min(list.Count(), maxWorkers, cmp.Or(limit, maxWorkers))
 }
 
 // Review implements [kind.Plan]. In a rerun, it decides which tasks to skip and to repeat, and adds the reasons to the

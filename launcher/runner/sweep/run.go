@@ -174,6 +174,9 @@ func (r *Run) tick() {
 	r.hosts.do(func(now mono.Instant, n *core.Node) {
 		stalled, until := n.StalledTasks(now, r.env.ID)
 		r.stalls.update(now, stalled, until)
+		if d := n.Dispatcher(r.env.ID); d != nil {
+			r.env.Demand.SetFinishing(d.Finishing())
+		}
 	})
 }
 

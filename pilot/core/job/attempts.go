@@ -47,7 +47,8 @@ func (p *Primary) status(now mono.Instant, m *member, s *wire.Status, fx *Effect
 
 	r := p.ranks.current(m.id, a)
 	if r == nil {
-		if s.State != wire.WorkerGone && !p.leavesForAttach(s) {
+		finishesTask := slices.ContainsFunc(m.stops, func(x stop) bool { return x.Attempt == a && x.afterTask })
+		if s.State != wire.WorkerGone && !finishesTask && !p.leavesForAttach(s) {
 			p.courier.stop(now, m, stop{Attempt: a, now: true, reason: wire.Reason{Code: wire.ReasonSuperseded}}, fx)
 		}
 		return

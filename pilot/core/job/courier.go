@@ -28,6 +28,7 @@ type origins interface {
 type stop struct {
 	wire.Attempt
 	keep, now bool
+	afterTask bool
 	reason    wire.Reason
 }
 
@@ -59,7 +60,7 @@ func (c *courier) grant(m *member, seq uint64) *wire.Grant {
 		Epoch:   c.spec.Epoch,
 		Seq:     seq,
 		Lease:   c.spec.Alone,
-		Size:    uint32(c.spec.Want),
+		Size:    uint32(len(c.ranks.all)),
 		Workers: workers,
 		Program: c.spec.Program,
 		From:    from,
@@ -95,6 +96,8 @@ func (c *courier) sendStop(m *member, s stop, fx *Effects) {
 		Keep:    s.keep,
 		Now:     s.now,
 		Reason:  s.reason,
+
+		AfterTask: s.afterTask,
 	})
 }
 

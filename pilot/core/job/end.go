@@ -138,6 +138,9 @@ func (p *Primary) halt(now mono.Instant, end End, fx *Effects) {
 // stopWorkers orders a pilot to stop its running workers, and to keep their files. The order keeps them even in a
 // hurry, because a worker may have finished while the order was on its way. See TestHurryCollectsFinishedWorker.
 func (p *Primary) stopWorkers(now mono.Instant, m *member, fx *Effects) {
+	if s := p.Sweep(); s != nil {
+		s.stopUnranked(m, fx)
+	}
 	for _, i := range m.live {
 		if p.ranks.all[i].state < rankExited {
 			p.courier.stop(now, m, stop{Attempt: p.ranks.newest(i), keep: true, now: p.state.hurried, reason: p.state.stopReason()}, fx)

@@ -77,6 +77,11 @@ func (p *Pilot) rejoin(now mono.Instant, fx *Effects) {
 	m := p.Tasks.queue.Rejoin()
 	m.Claim = p.first
 	m.Workers = uint32(len(p.offered))
+	for _, w := range p.Workers.all {
+		if w.surplus {
+			m.Unranked++
+		}
+	}
 	m.Lifetime = p.span.At(now)
 	p.Reports.due = now.Add(p.Reports.backoff)
 	fx.send(p.Leadership.primary, m)
@@ -98,17 +103,15 @@ func (p *Pilot) Rejoined(now mono.Instant, m *wire.Rejoined, rented bool, fx *Ef
 			p.Workers.touch(w)
 		case i < len(m.Workers):
 			fx.send(p.Leadership.primary, p.Workers.gone(m.Workers[i]))
-		case here && rented && w.started && w.running():
-			w.surplus = true
-			w.discard = true
-			fx.Kills = append(fx.Kills, Kill{Key: p.Workers.key(w), Reason: wire.Reason{Code: wire.ReasonEnoughWorkers}, AfterTask: true})
+		case here && (rented || m.AfterTask) && w.started && w.running():
+			p.Workers.endAfterTask(w, fx)
 		case here:
 			p.Workers.end(now, w, true, wire.ExitKilled, wire.GracePeriod, wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
 		}
 	}
 
 	p.offered = nil
-	slices.SortStableFunc(p.Workers.all, func(a, b *worker) int { return a.Compare(b.Attempt) })
+	p.Workers.sort()
 	p.Reports.report(now, fx)
 }
 

@@ -11,6 +11,16 @@ import (
 
 // Stop handles a Stop message from the job's primary.
 func (p *Pilot) Stop(now mono.Instant, m *wire.Stop, fx *Effects) {
+	grace := wire.GracePeriod
+	if m.Now {
+		grace = 0
+	}
+	for _, w := range slices.Clone(p.Workers.all) {
+		if m.Unranked && w.surplus {
+			p.Workers.end(now, w, true, wire.ExitKilled, grace, m.Reason, fx)
+		}
+	}
+
 	for _, a := range m.Workers {
 		i, ok := p.Workers.find(a)
 		if !ok {
@@ -18,6 +28,13 @@ func (p *Pilot) Stop(now mono.Instant, m *wire.Stop, fx *Effects) {
 			continue
 		}
 		w := p.Workers.all[i]
+		if m.AfterTask && w.started && w.running() {
+			p.Workers.endAfterTask(w, fx)
+			p.Workers.sort()
+			fx.send(p.Leadership.primary, p.Workers.gone(a))
+			continue
+		}
+
 		w.refused = w.refused || m.Reason.Code == wire.ReasonResultsNotStored
 		lacksCopy := w.refused && !w.stored
 		isSpare := m.Reason.Code == wire.ReasonHeldByHub
@@ -30,10 +47,6 @@ func (p *Pilot) Stop(now mono.Instant, m *wire.Stop, fx *Effects) {
 		}
 		if w.state == wire.WorkerExited && m.Keep && w.changed <= p.Reports.acked {
 			p.Workers.touch(w) // report the exit again: the primary acknowledged it, but still asks to stop the worker
-		}
-		grace := wire.GracePeriod
-		if m.Now {
-			grace = 0
 		}
 		p.Workers.end(now, w, !m.Keep, wire.ExitKilled, grace, m.Reason, fx)
 	}

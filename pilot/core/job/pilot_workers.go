@@ -195,6 +195,19 @@ func (s *WorkerSet) end(now mono.Instant, w *worker, discard bool, why wire.Exit
 	}
 }
 
+// endAfterTask takes the rank from a running worker of a sweep, and makes it exit after its current task.
+func (s *WorkerSet) endAfterTask(w *worker, fx *Effects) {
+	w.Rank = noRank
+	w.surplus = true
+	w.discard = true
+	fx.Kills = append(fx.Kills, Kill{Key: s.key(w), Reason: wire.Reason{Code: wire.ReasonEnoughWorkers}, AfterTask: true})
+}
+
+// sort restores the order of the workers after their ranks have changed.
+func (s *WorkerSet) sort() {
+	slices.SortStableFunc(s.all, func(a, b *worker) int { return a.Compare(b.Attempt) })
+}
+
 // remove drops a worker that has ended, and notifies the job's primary.
 func (s *WorkerSet) remove(w *worker, fx *Effects) {
 	isUndelivered := s.closing && !w.discard && s.hasResults(w) // see [Effects].DroppedJobs

@@ -45,7 +45,7 @@ type Primary struct {
 	Pilots    *PilotSet
 	Gathering *Gathering
 
-	spec     *Spec // shared with the parts, and never modified
+	spec     *Spec // shared with the parts; only [Sweep.Limit] modifies it
 	view     *View
 	state    *runState
 	ranks    *rankTable

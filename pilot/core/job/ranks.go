@@ -138,6 +138,25 @@ func (t *rankTable) finish(i uint32, state rankState) {
 	t.unfinished--
 }
 
+// resize stops or reopens ranks of a sweep, and adds new ones, until n are in use. It stops only open ranks.
+func (t *rankTable) resize(n int) {
+	for t.unfinished > n && len(t.open) > 0 {
+		last := len(t.open) - 1
+		t.finish(t.open[last], rankStopped)
+		t.open = t.open[:last]
+	}
+
+	for i := 0; t.unfinished < n; i++ {
+		if i == len(t.all) {
+			t.all = append(t.all, rank{state: rankStopped})
+		}
+		if t.all[i].state == rankStopped {
+			t.reopen(uint32(i))
+			t.unfinished++
+		}
+	}
+}
+
 // has reports whether some rank is in one of the states from first to last.
 func (t *rankTable) has(first, last rankState) bool {
 	return slices.ContainsFunc(t.all, func(r rank) bool { return r.state.between(first, last) })

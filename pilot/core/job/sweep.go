@@ -18,6 +18,10 @@ type Sweep struct {
 	// starved is set when no more pilots will come. The job then ends once the results in transit have arrived.
 	starved bool
 
+	// steered is set once the user has changed the sweep's limits. A pilot may then have more workers than ranks, because
+	// it has missed the change.
+	steered bool
+
 	unsearched map[string][]uint32 // by site, the tasks of lost pilots that wait for [View].AwaitsHub
 	checkAt    mono.Instant        // when [Sweep.withholdUnsearched] is due
 }
@@ -37,6 +41,9 @@ func newSweep(now mono.Instant, p *Primary) (*Sweep, error) {
 	}
 
 	s := &Sweep{p: p, tasks: tasks, unsearched: make(map[string][]uint32)}
+	if a := p.spec.appointment; a != nil {
+		s.steered = a.Revision > 0
+	}
 	if s.p.IsManager() || p.spec.Epoch > 1 {
 		tasks.Takeover.Begin(now)
 	}
@@ -190,7 +197,7 @@ func (s *Sweep) remaining() int {
 	if !s.tasks.Stopped().IsZero() || s.tasks.Hosts.Awaiting() { // no machine is rented only to try a failing command
 		return 0
 	}
-	return min(s.p.spec.Want, s.tasks.Unanswered())
+	return min(s.p.spec.Want, s.tasks.Unanswered()-s.tasks.Finishing())
 }
 
 func (s *Sweep) uses(node wire.NodeID) bool { return s.tasks.Busy(node) }

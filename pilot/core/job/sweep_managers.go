@@ -215,9 +215,16 @@ func (s *Sweep) Rejoin(now mono.Instant, from wire.NodeID, site string, r *wire.
 		if _, unfit := p.Pilots.unfitSites[site]; !m.excluded && !(unfit && m.isGuest()) {
 			s.adopt(m, r.Claim, workers, fx)
 		}
+		if s.steered {
+			s.tasks.SetUnranked(from, int(r.Unranked+r.Workers)-len(m.adopted))
+		}
 	}
 
-	fx.send(from, &wire.Rejoined{Job: p.spec.ID, Life: r.Life, Term: term, Workers: m.adopted})
+	afterTask := s.steered && p.state.active() && !p.spec.OnlyCollects
+	fx.send(from, &wire.Rejoined{Job: p.spec.ID, Life: r.Life, Term: term, Workers: m.adopted, AfterTask: afterTask})
+	if p.awaitsStop() {
+		s.stopUnranked(m, fx)
+	}
 	s.workersChanged(now, m, fx)
 	p.replan(now)
 }

@@ -268,6 +268,7 @@ func (d *Dispatcher) Tick(now mono.Instant, fx *Effects) {
 	d.wakeAt(now, d.Shares.restore(now))
 	d.wakeAt(now, d.Deaths.convict(now, func(i uint32, exit wire.Exit) { d.fail(i, exit, fx) }))
 	for _, p := range d.active {
+		p.unranked = p.finishing()
 		d.checkPilot(now, p, fx)
 	}
 	d.review(now, fx)
@@ -376,7 +377,7 @@ func (d *Dispatcher) Wanted(most int) int {
 	}
 	for i := 0; i < len(d.active) && n < most; i++ {
 		if p := d.active[i]; !p.silent || p.guest { // the tasks of a silent pilot cannot be recalled
-			n += max(0, p.load()-p.slots)
+			n += max(0, p.load()-p.slots-p.unranked)
 		}
 	}
 	return min(n, most)

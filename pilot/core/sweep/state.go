@@ -106,6 +106,7 @@ type pilot struct {
 
 	slots      int  // number of workers that run tasks
 	mostSlots  int  // the highest value of slots so far
+	unranked   int  // at most this many of its tasks run on workers that are not in slots; see [Dispatcher.SetUnranked]
 	usable     int  // the part of slots that counts among the host's workers
 	exited     int  // see [wire.TaskReport.Exited]
 	paid       bool // see [Pilot]

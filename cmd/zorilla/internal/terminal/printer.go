@@ -246,6 +246,10 @@ func (p *Printer) line(e record.Event) string {
 			return fmt.Sprintf("run %s: %s", e.Run, p.repeats.addNewHints(d.Inputs, d.Hints...))
 		}
 		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, format.Plural(d.Workers, "worker"))
+	case record.RunUpdated:
+		if !p.o.Quiet {
+			return Updated(d)
+		}
 	case record.Noted:
 		if !p.o.Quiet && (p.o.Verbose || !d.Code.IsDetail()) {
 			return p.repeats.addNewHints(hint.SiteLabel(d.Site)+d.Text, d.Hints...)

@@ -1,0 +1,13 @@
+package terminal
+
+import (
+	"fmt"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// Updated returns the line about a change of a run.
+func Updated(d record.RunUpdated) string {
+	return fmt.Sprintf("now running at most %d %s at once", d.Count, format.Plural(d.Count, "task"))
+}

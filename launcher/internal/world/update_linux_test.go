@@ -1,0 +1,140 @@
+package world_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// update changes a run, and requires that all sites confirm that.
+func update(w *world.World, run *world.Launch, u control.Update) {
+	reply, err := run.Update(u)
+	w.Require(err == nil && len(reply.Unaware) == 0, "update: got %+v, %v", reply, err)
+}
+
+// atAnyTime plays a story three times. Its argument then lets the given time pass: by day, with a closed laptop, or
+// with a launcher that is killed and replaced.
+func atAnyTime(t *testing.T, story func(w *world.World, then func(*world.Launch, time.Duration))) {
+	for _, when := range []string{"day", "sleep", "attach"} {
+		t.Run(when, func(t *testing.T) {
+			world.Run(t, func(w *world.World) {
+				story(w, func(run *world.Launch, d time.Duration) {
+					switch when {
+					case "day":
+						w.Sleep(d)
+					case "sleep":
+						w.CloseLaptop(d)
+					case "attach":
+						run.Launcher().Kill()
+						w.Sleep(10 * time.Second)
+						w.Require(run.Attach(), "the run cannot be taken over")
+						w.Sleep(d)
+					}
+				})
+			})
+		})
+	}
+}
+
+// The surplus workers finish their tasks, and start no others.
+func TestLowerLimit(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		solo := w.Host("solo", 2)
+		das := w.Cluster("das", 2)
+		run := w.Start(world.Job{Tasks: 14, Takes: time.Minute})
+		run.AwaitReady(solo, das)
+		run.AwaitStarts(8)
+		w.Sleep(5 * time.Second)
+
+		update(w, run, control.Update{Jobs: new(2)})
+		changed := w.Elapsed()
+		then(run, 150*time.Second)
+		w.Require(run.MostAtOnce(changed) == 2, "%d tasks have run at once, want 2", run.MostAtOnce(changed))
+		run.Succeeds()
+		w.Require(run.MostAtOnce(changed) == 2 && run.Starts() == 14, "%d starts, up to %d at once", run.Starts(), run.MostAtOnce(changed))
+	})
+}
+
+// The cluster gets further pilots.
+func TestHigherLimit(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		das := w.Cluster("das", 4)
+		das.Delay(20 * time.Second)
+		run := w.Start(world.Job{Tasks: 10, AtOnce: 1, Takes: 2 * time.Minute})
+		run.AwaitReady(das)
+		run.AwaitStarts(1)
+		w.Sleep(10 * time.Second)
+
+		update(w, run, control.Update{Jobs: new(3)})
+		then(run, 4*time.Minute)
+		w.Require(run.MostAtOnce(0) == 3, "%d tasks have run at once, want 3", run.MostAtOnce(0))
+		run.Succeeds()
+		w.Require(run.MostAtOnce(0) == 3, "%d tasks have run at once, want 3", run.MostAtOnce(0))
+	})
+}
+
+// A task that a surplus worker is finishing needs no other worker or pilot.
+func TestLastTasksOfSurplusWorkers(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		das := w.Cluster("das", 3)
+		run := w.Start(world.Job{Tasks: 2, Takes: 10 * time.Minute})
+		run.AwaitReady(das)
+		run.AwaitStarts(2)
+		w.Sleep(10 * time.Second)
+		update(w, run, control.Update{Jobs: new(1)})
+		w.Sleep(5 * time.Second)
+		update(w, run, control.Update{Jobs: new(2)})
+		submitted, _ := das.Jobs()
+
+		then(run, 5*time.Minute)
+		now, _ := das.Jobs()
+		w.Require(now == submitted, "%d further pilots were submitted", now-submitted)
+		run.Succeeds()
+		w.Require(run.Starts() == 2, "%d starts, want 2", run.Starts())
+	})
+}
+
+// The hub of pilots that have missed the change lets their tasks finish.
+func TestSilentPilotsLearnOfLimit(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		lab := w.Hosts("lab", 3)
+		run := w.Start(world.Job{Tasks: 5, Takes: 5 * time.Minute})
+		run.AwaitReady(lab)
+		run.AwaitStarts(3)
+		w.Sleep(10 * time.Second)
+		for _, m := range lab.Nodes {
+			go m.Disconnect(2 * time.Minute)
+		}
+		w.Sleep(time.Second)
+
+		reply, err := run.Update(control.Update{Jobs: new(1)})
+		w.Require(err == nil && slices.Equal(reply.Unaware, []string{"lab"}), "got %+v, %v; want a warning about lab", reply, err)
+		changed := w.Elapsed()
+		run.Launcher().Kill()
+		w.Sleep(12 * time.Minute)
+		w.Require(run.Attach(), "the run cannot be taken over")
+		run.Succeeds()
+		w.Require(run.MostAtOnce(changed) == 1 && run.Starts() == 5, "%d starts, up to %d at once", run.Starts(), run.MostAtOnce(changed))
+	})
+}
+
+// Ctrl-C also stops the workers that are finishing their last tasks.
+func TestInterruptAfterLowerLimit(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		w.Hosts("lab", 2)
+		run := w.Start(world.Job{Tasks: 4, Takes: time.Hour})
+		run.AwaitStarts(2)
+		w.Sleep(10 * time.Second)
+		update(w, run, control.Update{Jobs: new(1)})
+
+		began := w.Elapsed()
+		run.Interrupt()
+		r := run.Wait()
+		w.Require(r.Exit == record.ExitInterrupted && r.Status.Sweep.Stopped == 2, "status %d with %d stopped tasks", r.Exit, r.Status.Sweep.Stopped)
+		w.Require(w.Elapsed()-began < 20*time.Second, "the stop has taken %v", w.Elapsed()-began)
+	})
+}

@@ -1,0 +1,18 @@
+package record
+
+// RunUpdated reports one change that the user has made to a running run or session, with "zorilla update".
+type RunUpdated struct {
+	Change Change `json:"change"`          // what has changed
+	Count  int    `json:"count,omitempty"` // the new number of tasks that may run at once
+}
+
+// EventType implements [EventData].
+func (RunUpdated) EventType() string { return "run_updated" }
+
+// A Change is the kind of a [RunUpdated] event.
+type Change string
+
+// The kinds of change.
+const (
+	ChangeJobs Change = "jobs"
+)

@@ -1,0 +1,145 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// This file implements "zorilla update". An update is checked as a whole, saved for the next launcher, and only then applied.
+
+// How long an update waits for the confirmation of the sites, and how often it checks for that.
+const (
+	confirmWait = 1200 * time.Millisecond
+	confirmPoll = 10 * time.Millisecond
+)
+
+// errNotSteerable makes the client try again.
+var errNotSteerable = &control.Error{Code: control.CodeBusy, Message: "the run is starting or ending"}
+
+// update implements [control.RunActions].Update for the job of the named run, or for the session if run is empty.
+func (r *Runner) update(ctx context.Context, run string, u control.Update, _ *control.Stream) (reply control.UpdateReply, err error) {
+	select {
+	case r.updating <- struct{}{}:
+	case <-ctx.Done():
+		return reply, ctx.Err()
+	}
+	reply.Changes, err = r.applyUpdate(run, u)
+	<-r.updating
+	if err != nil {
+		return reply, err
+	}
+
+	reply.Unaware = r.awaitConfirmation(ctx)
+	return reply, nil
+}
+
+// applyUpdate checks an update and applies it. The caller holds r.updating.
+func (r *Runner) applyUpdate(run string, u control.Update) ([]record.RunUpdated, error) {
+	j, err := r.steerable(run)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := r.checkUpdate(j, u)
+	if err != nil {
+		return nil, badRequest(err)
+	}
+	if err := r.keys.SaveUpdate(run, changes); err != nil {
+		return nil, err
+	}
+
+	events := r.events
+	if j != nil {
+		events = j.events
+	}
+	for _, c := range changes {
+		events.Emit(c)
+		r.limitWorkers(j, c.Count)
+	}
+	return changes, nil
+}
+
+// steerable returns the job of a run, or nil if run is empty. It fails unless the job or the session accepts changes now.
+func (r *Runner) steerable(run string) (*jobRun, error) {
+	if closed(r.stopping) || r.session.Closing() {
+		return nil, errNotSteerable
+	}
+	if run == "" {
+		return nil, nil
+	}
+	for _, j := range r.jobs.all() {
+		if j.name == run && j.submitted.Load() && !j.primary.ending() {
+			return j, nil
+		}
+	}
+	return nil, errNotSteerable
+}
+
+// checkUpdate returns the changes that an update makes. The job is nil for an update of the session.
+func (r *Runner) checkUpdate(j *jobRun, u control.Update) (changes []record.RunUpdated, err error) {
+	switch {
+	case u.Jobs == nil: // the limit stays
+	case j == nil:
+		return nil, hint.Errorf(errors.New("-j applies to a sweep, and not to its session"), "name the sweep's run, which zorilla ps lists")
+	case j.job.Sweep == nil:
+		return nil, errors.New("it is not a sweep, so its number of workers cannot change")
+	case *u.Jobs < 0:
+		return nil, errors.New("-j must not be negative")
+	default:
+		changes = append(changes, record.RunUpdated{Change: record.ChangeJobs, Count: sweep.Workers(j.job.Sweep, *u.Jobs)})
+	}
+	return changes, nil
+}
+
+// limitWorkers sets the number of a sweep's workers. The caller holds r.updating.
+func (r *Runner) limitWorkers(j *jobRun, workers int) {
+	j.limit = workers
+	r.agent.Do(func(now mono.Instant, n *core.Node) { core.LimitWorkers(n, now, j.jobID, workers) })
+	j.demand.SetWorkers(workers)
+	if r.session.Dedicated() {
+		r.session.SetWorkers(workers)
+	}
+}
+
+// limitOf returns j.limit.
+func (r *Runner) limitOf(j *jobRun) int {
+	r.updating <- struct{}{}
+	defer func() { <-r.updating }()
+	return j.limit
+}
+
+// awaitConfirmation waits a moment until all sites know the present limits, and returns those that do not.
+func (r *Runner) awaitConfirmation(ctx context.Context) (unaware []string) {
+	deadline := timing.After(ctx, confirmWait)
+	for {
+		unaware = append(queryNode(context.WithoutCancel(ctx), r.agent, core.SitesUnawareOfLimits), r.session.UnawareHubs()...)
+		slices.Sort(unaware)
+		unaware = slices.Compact(unaware)
+		if len(unaware) == 0 {
+			return nil
+		}
+
+		select {
+		case <-deadline:
+			return unaware
+		default:
+		}
+		if !backoff.Sleep(ctx, confirmPoll) {
+			return unaware
+		}
+	}
+}
+
+func badRequest(err error) error {
+	return &control.Error{Code: control.CodeBadRequest, Message: err.Error(), Parts: hint.Of(err)}
+}
