@@ -154,7 +154,7 @@ func newApp(stdout, stderr *os.File) *cli.Command {
 			exitOnQuit(extractCommand(stderr)),
 			attachCommand(stdout, stderr),
 			exitOnQuit(cancelCommand(stderr)),
-			exitOnQuit(updateCommand(stdout, stderr)),
+			updateCommand(stdout, stderr),
 			rerunCommand(stdout, stderr),
 			shellCommand(stdout, stderr),
 			exitOnQuit(forwardCommand(stdout, stderr)),

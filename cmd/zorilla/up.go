@@ -12,10 +12,10 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -139,32 +139,23 @@ func addToSession(ctx context.Context, c *cli.Command, r workload.Request, stdou
 		name = c.String("name")
 	}
 
-	view := r.Spec.View
-	screen := terminal.NewScreen(stdout, stderr, false)
-	defer screen.Close()
-	asker := terminal.NewAsker(screen)
-	defer asker.Close()
-	ctx, restoreSignals := interruptible(ctx, screen, asker, "exiting; the session continues")
-	defer restoreSignals()
-	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose})
-
-	cfg := configOf(r)
-	cfg.Ask = asker.Ask
-	cfg.Events = printer.Event
-	err := frontend.AddBackgroundSites(ctx, cfg, name)
-	printer.Flush()
-	switch {
-	case ctx.Err() != nil:
-		return statusOf(record.ExitInterrupted)
-	case err != nil:
-		_, status := explain(err)
-		printer.Failed(err)
-		return statusOf(status)
-	case !view.Quiet:
-		n := len(cfg.Sites)
-		screen.Printf("added %d %s to the session", n, format.Plural(n, "site"))
+	run, err := frontend.SessionRun(ctx, "", name)
+	if err != nil {
+		return err
 	}
-	return nil
+	added, err := frontend.ChooseSites(configOf(r))
+	if err != nil {
+		return err
+	}
+	state, err := openState()
+	if err != nil {
+		return err
+	}
+	info, err := state.Run(run)
+	if err != nil {
+		return err
+	}
+	return runUpdate(ctx, state, info, control.Update{Add: added}, r.Spec.View, stdout, stderr)
 }
 
 func slotsText(slots int) string { return fmt.Sprintf("%d %s", slots, format.Plural(slots, "slot")) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,32 +15,39 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 const updateHelp = `Changes a run while it runs. The change also holds while this machine is offline, and after
-"zorilla attach". No running task is stopped. For details, run "zorilla help steering".
+"zorilla attach". No running task is stopped. RUN may also be the name of a session. For
+details, run "zorilla help steering".
 
 Examples:
    zorilla update zorilla-last -j 8
+   zorilla update zorilla-last --add-site das --set das.queue=long
 
 Exit status: 0 if the run has changed; 2 for a mistake in the command, or a change that the run
-cannot follow, in which case nothing has changed; 3 if the run has no launcher.`
+cannot follow, in which case nothing has changed; 3 if the run has no launcher, or a login has failed.`
 
 func updateCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:        "update",
-		Usage:       "change the limits of a running run",
+		Usage:       "change the limits or the sites of a running run",
 		UsageText:   "[flags] RUN",
 		Description: updateHelp,
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "jobs", Aliases: []string{"j"}, Usage: "run at most `N` tasks at once; 0 removes the limit", HideDefault: true},
+			&cli.StringSliceFlag{Name: "add-site", Usage: "also use `SITE`: its name, an SSH host or a URL"},
+			&cli.StringFlag{Name: "sites", Usage: "read the added sites from `FILE`", DefaultText: "your own"},
+			ungrouped(setFlag()),
 		},
 		Action: func(ctx context.Context, c *cli.Command) error { return update(ctx, c, stdout, stderr) },
 	}
 }
 
-func update(ctx context.Context, c *cli.Command, _, stderr *os.File) error {
+func update(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	if c.NArg() != 1 {
 		return withRunsHint(usage("", "expected one RUN"))
 	}
@@ -51,21 +59,56 @@ func update(ctx context.Context, c *cli.Command, _, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	info, err := findRun(c, state, c.Args().First())
+	info, err := findRunOrSession(ctx, c, state)
 	if err != nil {
 		return err
+	}
+	return runUpdate(ctx, state, info, u, workload.View{}, stdout, stderr)
+}
+
+// findRunOrSession returns the run that the first argument names. That may be the name of a running session.
+func findRunOrSession(ctx context.Context, c *cli.Command, state *record.State) (record.RunInfo, error) {
+	name := c.Args().First()
+	if up, _ := state.SessionNames(); !slices.Contains(up, name) {
+		return findRun(c, state, name)
 	}
 
-	reply, err := sendUpdate(ctx, state, info, u, control.Follower{})
+	run, err := frontend.SessionRun(ctx, "", name)
+	if err != nil {
+		return record.RunInfo{}, err
+	}
+	return state.Run(run)
+}
+
+// runUpdate changes a run, and prints the result. It displays the logins to added sites, and answers their prompts.
+func runUpdate(ctx context.Context, state *record.State, info record.RunInfo, u control.Update, view workload.View, stdout, stderr *os.File) error {
+	screen := terminal.NewScreen(stdout, stderr, false)
+	defer screen.Close()
+	asker := terminal.NewAsker(screen)
+	defer asker.Close()
+	ctx, restoreSignals := interruptible(ctx, screen, asker, "exiting; the run continues")
+	defer restoreSignals()
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose})
+
+	u.Version = version()
+	reply, err := sendUpdate(ctx, state, info, u, control.Follower{Event: printer.Event, Ask: asker.Ask})
+	printer.Flush()
 	if control.HasCode(err, control.CodeBadRequest) {
-		return &usageError{err: err}
+		err = &usageError{err: err}
+	}
+	if ctx.Err() != nil {
+		return statusOf(record.ExitInterrupted)
 	}
 	if err != nil {
-		return err
+		_, status := explain(err)
+		printer.Failed(err)
+		return statusOf(status)
 	}
 
 	for _, change := range reply.Changes {
-		printLine(stderr, "%s", terminal.Updated(change))
+		if !view.Quiet {
+			screen.Printf("%s", terminal.Updated(change))
+		}
 	}
 	if len(reply.Unaware) > 0 {
 		text := fmt.Sprintf("warning: some hosts at %s have not confirmed this yet, and follow the old limits until they do", strings.Join(reply.Unaware, ", "))
@@ -76,14 +119,23 @@ func update(ctx context.Context, c *cli.Command, _, stderr *os.File) error {
 
 // updateOf returns the update that the flags describe.
 func updateOf(c *cli.Command) (u control.Update, err error) {
-	if !c.IsSet("jobs") {
-		return u, usage(c.FullName(), "nothing to change: add -j")
+	if c.IsSet("jobs") {
+		u.Jobs = new(c.Int("jobs"))
 	}
-	u.Jobs = new(c.Int("jobs"))
-	if *u.Jobs < 0 {
+	if c.Int("jobs") < 0 {
 		return u, usage(c.FullName(), "-j %d: the value must be at least 0", *u.Jobs)
 	}
-	return u, nil
+
+	m := workload.Machines{Sites: c.StringSlice("add-site"), SitesFile: c.String("sites"), Set: c.StringSlice("set")}
+	switch {
+	case len(m.Sites) > 0:
+		u.Add, err = frontend.ChooseSites(configOf(workload.Request{Machines: m}))
+	case len(m.Set) > 0 || c.IsSet("sites"):
+		err = usage(c.FullName(), "--set and --sites apply only to the sites of --add-site")
+	case u.Jobs == nil:
+		err = usage(c.FullName(), "nothing to change: add -j or --add-site")
+	}
+	return u, err
 }
 
 // sendUpdate sends an update to the launcher of a run. It waits a while for one that is starting.

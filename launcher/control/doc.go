@@ -23,7 +23,6 @@
 //
 //	GET  /v1/session               the session's sites, pilots and jobs
 //	POST /v1/session/jobs   stream run a job; the result is how it ended
-//	POST /v1/session/sites  stream add a site, and log in there
 //	POST /v1/session/files         list or describe the files of a site
 //	POST /v1/session/down          end the session and wait for its cleanup
 //

@@ -15,16 +15,16 @@ import (
 
 // The routes of a run.
 const (
-	statusRoute      Route[None, record.Status]        = "GET /v1/run/status"
-	overlayRoute     Route[None, record.Overlay]       = "GET /v1/run/overlay"
-	eventsRoute      StreamRoute[None, None]           = "GET /v1/run/events"
-	cancelRoute      Route[StopRequest, None]          = "POST /v1/run/cancel"
-	redialRoute      StreamRoute[None, None]           = "POST /v1/run/redial"
-	runningRoute     Route[None, []hostTasks]          = "GET /v1/run/running"
-	tailRoute        Route[TailRequest, Tail]          = "POST /v1/run/tail"
-	extractedRoute   Route[ExtractedBatch, []int]      = "POST /v1/run/extracted"
-	cancelTasksRoute Route[CancelRequest, CancelReply] = "POST /v1/run/cancel-tasks"
-	updateRoute      StreamRoute[Update, UpdateReply]  = "POST /v1/run/update"
+	statusRoute      Route[None, record.Status]              = "GET /v1/run/status"
+	overlayRoute     Route[None, record.Overlay]             = "GET /v1/run/overlay"
+	eventsRoute      StreamRoute[None, None]                 = "GET /v1/run/events"
+	cancelRoute      Route[StopRequest, None]                = "POST /v1/run/cancel"
+	redialRoute      StreamRoute[None, None]                 = "POST /v1/run/redial"
+	runningRoute     Route[None, []hostTasks]                = "GET /v1/run/running"
+	tailRoute        Route[TailRequest, Tail]                = "POST /v1/run/tail"
+	extractedRoute   Route[ExtractedBatch, []int]            = "POST /v1/run/extracted"
+	cancelTasksRoute Route[CancelRequest, CancelReply]       = "POST /v1/run/cancel-tasks"
+	updateRoute      StreamRoute[updateRequest, UpdateReply] = "POST /v1/run/update"
 )
 
 // A StopRequest asks to end a run or a session.

@@ -19,7 +19,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -109,20 +108,6 @@ func (c *Client) Info(ctx context.Context) (runner.Info, error) {
 func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
 	end, err := downRoute.Call(ctx, c.control, control.StopRequest{Now: now})
 	return end.decode(), c.explain(ctx, err)
-}
-
-// AddSite adds a site to the session, and returns when the login there has ended. The follower gets the site's
-// events and the prompts. If the session refuses the site, the error has [control.CodeBadRequest].
-func (c *Client) AddSite(ctx context.Context, site *sites.Site, version string, f control.Follower) error {
-	encoded, err := encode(site)
-	if err != nil {
-		return err
-	}
-	_, err = siteRoute.Follow(ctx, c.control, siteRequest{Version: version, Site: encoded}, f)
-	if control.HasCode(err, control.CodeFailed) { // the message names the site
-		return err
-	}
-	return c.explain(ctx, err)
 }
 
 // AskFiles is [runner.Runner.AskFiles] in the background session.

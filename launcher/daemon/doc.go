@@ -3,7 +3,6 @@
 //
 //	zorilla up      starts a process that calls [Serve]
 //	zorilla run     [Client.Run] ── socket ──► [runner.Runner.RunJob]
-//	up --add        [Client.AddSite]
 //	ps, down        [Client.Info], [Client.Down]
 //
 // The socket is in the user's private state directory and serves the session routes of package control.

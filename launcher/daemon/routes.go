@@ -15,11 +15,10 @@ import (
 
 // The routes of a background session's control API. The documentation of package control lists all routes.
 const (
-	infoRoute   control.Route[control.None, runner.Info]       = "GET /v1/session"
-	submitRoute control.StreamRoute[submission, result]        = "POST /v1/session/jobs"
-	siteRoute   control.StreamRoute[siteRequest, control.None] = "POST /v1/session/sites"
-	filesRoute  control.Route[sitefiles.Query, filesReply]     = "POST /v1/session/files"
-	downRoute   control.Route[control.StopRequest, result]     = "POST /v1/session/down"
+	infoRoute   control.Route[control.None, runner.Info]   = "GET /v1/session"
+	submitRoute control.StreamRoute[submission, result]    = "POST /v1/session/jobs"
+	filesRoute  control.Route[sitefiles.Query, filesReply] = "POST /v1/session/files"
+	downRoute   control.Route[control.StopRequest, result] = "POST /v1/session/down"
 )
 
 // timeout bounds three waits: for a client to send its request, for the session to report its state, and
@@ -35,12 +34,6 @@ type submission struct {
 	Job []byte `json:"job"`
 	// Pipe is the path of the socket of [offerPipe], or empty.
 	Pipe string `json:"pipe,omitempty"`
-}
-
-// A siteRequest is the request to add a site.
-type siteRequest struct {
-	Version string `json:"version"` // see [submission]
-	Site    []byte `json:"site"`    // a sites.Site in the encoding of package gob, because JSON would drop the user name of a URL
 }
 
 // A filesReply is the result of a query about the files of a site.
@@ -60,7 +53,7 @@ func encode(value any) ([]byte, error) {
 
 func decode[T any](data []byte) (value T, err error) {
 	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&value); err != nil {
-		return value, badRequest(fmt.Errorf("the session cannot decode the request, probably because another version of zorilla started the session: %w", err))
+		return value, control.BadRequest(fmt.Errorf("the session cannot decode the request, probably because another version of zorilla started the session: %w", err))
 	}
 	return value, nil
 }

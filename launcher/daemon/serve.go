@@ -31,8 +31,6 @@ func Serve(ctx context.Context, cfg runner.Config, abort <-chan struct{}, up fun
 	// Some site has had a slot; remembered because the first pilot may exit while another login is in
 	// progress.
 	var hadSlot atomic.Bool
-	logins := new(loginRelay)
-	cfg.Ask = logins.asker(cfg.Ask)
 	events := cfg.Events
 	cfg.Events = func(e record.Event) {
 		if c, ok := e.Data.(record.SiteChanged); ok && c.Slots > 0 {
@@ -41,7 +39,6 @@ func Serve(ctx context.Context, cfg runner.Config, abort <-chan struct{}, up fun
 		if events != nil {
 			events(e)
 		}
-		logins.event(e)
 		select {
 		case changed <- struct{}{}:
 		default:
@@ -54,7 +51,7 @@ func Serve(ctx context.Context, cfg runner.Config, abort <-chan struct{}, up fun
 		return sitesResult(err)
 	}
 	defer context.AfterFunc(ctx, func() { s.Stop(false) })()
-	srv := startServer(s, cfg.Version, logins, l)
+	srv := startServer(s, cfg.Version, l)
 
 	err = awaitSlot(s, abort, changed, hadSlot.Load)
 	if err == nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -24,7 +23,6 @@ const (
 type session interface {
 	Info() runner.Info
 	RunJob(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
-	AddSite(*sites.Site) error
 	AskFiles(context.Context, sitefiles.Query) (sitefiles.Reply, error)
 	Stop(now bool)
 	Stopping() <-chan struct{}
@@ -35,20 +33,17 @@ type session interface {
 type server struct {
 	session  session
 	version  string
-	logins   *loginRelay
 	listener net.Listener
 	control  *control.Server
 	ended    chan struct{} // closed when the session has ended and its name is free
 }
 
-// startServer serves a session on l. The session must pass its events and prompts to logins. The caller must call
-// wait.
-func startServer(s session, version string, logins *loginRelay, l net.Listener) *server {
-	srv := &server{session: s, version: version, logins: logins, listener: l, ended: make(chan struct{})}
+// startServer serves a session on l. The caller must call wait.
+func startServer(s session, version string, l net.Listener) *server {
+	srv := &server{session: s, version: version, listener: l, ended: make(chan struct{})}
 	api := control.NewAPI(control.Limits{MaxConns: maxConns, MaxRequest: maxRequest, Timeout: timeout})
 	infoRoute.Handle(api, srv.info)
 	submitRoute.Handle(api, srv.submit)
-	siteRoute.Handle(api, srv.addSite)
 	filesRoute.Handle(api, srv.askFiles)
 	downRoute.Handle(api, srv.down)
 	srv.control = api.Serve(l)

@@ -20,7 +20,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -36,7 +35,6 @@ type runFunc = func(context.Context, workload.Job, runner.Options, runner.Stoppe
 type fakeSession struct {
 	run  runFunc
 	info runner.Info
-	add  func(*sites.Site) error
 
 	stopping chan struct{}
 	stopOnce sync.Once
@@ -49,8 +47,6 @@ const cleanupTime = time.Minute
 
 func (s *fakeSession) Info() runner.Info         { return s.info }
 func (s *fakeSession) Stopping() <-chan struct{} { return s.stopping }
-
-func (s *fakeSession) AddSite(site *sites.Site) error { return s.add(site) }
 
 func (s *fakeSession) AskFiles(_ context.Context, q sitefiles.Query) (sitefiles.Reply, error) {
 	return sitefiles.Reply{}, &sitefiles.SiteError{Err: errors.New(q.Site)}
@@ -83,7 +79,6 @@ func (s *fakeSession) Wait() runner.Result {
 type testServer struct {
 	*fakeSession
 	client *Client
-	logins loginRelay
 	closed chan struct{} // closed when the server's process would exit
 }
 
@@ -94,7 +89,7 @@ func startTestServer(t *testing.T, run runFunc) *testServer {
 		client:      &Client{Name: "test", dir: t.TempDir(), control: &control.Client{Dial: l.Dial}},
 		closed:      make(chan struct{}),
 	}
-	srv := startServer(s.fakeSession, testVersion, &s.logins, l)
+	srv := startServer(s.fakeSession, testVersion, l)
 	go func() {
 		defer close(s.closed)
 		srv.wait()

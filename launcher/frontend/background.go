@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -83,27 +82,21 @@ func ServeBackground(ctx context.Context, cfg Config, name string, abort <-chan 
 	return daemon.Serve(ctx, session, abort, up), nil
 }
 
-// AddBackgroundSites adds the sites that cfg selects to a background session, one at a time. An empty name means the
-// session that is running. It waits for each login, and meanwhile passes the site's events to cfg.Events and the
-// prompts to cfg.Ask. A session that has only this machine cannot get other machines.
-func AddBackgroundSites(ctx context.Context, cfg Config, name string) error {
-	client, err := daemon.Find(cfg.StateDir, name)
-	if err != nil {
-		return &UsageError{err}
-	}
+// ChooseSites returns the sites that cfg selects, for [control.Update].
+func ChooseSites(cfg Config) ([]*sites.Site, error) {
 	list, err := sites.Choose(provision.RulesOf(cfg.newCatalog()), cfg.Dir, cfg.SitesFile, cfg.Sites, cfg.Set...)
 	if err != nil {
-		return &UsageError{err}
+		return nil, &UsageError{err}
 	}
+	return list, nil
+}
 
-	for _, site := range list {
-		err := client.AddSite(ctx, site, cfg.Version, control.Follower{Event: cfg.Events, Ask: cfg.Ask})
-		if control.HasCode(err, control.CodeBadRequest) {
-			return &UsageError{err}
-		}
-		if err != nil {
-			return err
-		}
+// SessionRun returns the name of the run of a background session. An empty name means the session that is running.
+func SessionRun(ctx context.Context, stateDir, name string) (string, error) {
+	client, err := daemon.Find(stateDir, name)
+	if err != nil {
+		return "", &UsageError{err}
 	}
-	return nil
+	info, err := client.Info(ctx)
+	return info.Run, err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -201,7 +202,7 @@ func (s *Session) target(info Info, only []string) workload.Target {
 		t = s.cfg.target(nil)
 		t.Session = info.Name
 		t.Remote = info.Remote
-		t.MoreSites = info.Remote && len(only) == 0 // see AddBackgroundSites
+		t.MoreSites = info.Remote && len(only) == 0 // see AddSite
 		t.PackageSites = info.PackageSites
 		for _, site := range info.PackageSites {
 			t.Setups = append(t.Setups, info.Setups[site.Name])
@@ -224,23 +225,42 @@ func (s *Session) target(info Info, only []string) workload.Target {
 // key "with". The site is given as in Config.Sites: by its name in the sites file, by a URL, or by a host name. The
 // settings have the form of Config.Set, which itself applies only to the sites that the session was opened with.
 //
-// A session from [Open] logs in in the background. For a session from [Connect], see [AddBackgroundSites].
+// A session from [Open] logs in in the background. For one from [Connect], AddSite waits for the login, and passes its events
+// and prompts to the Config. Such a session cannot get other machines if it has only this one.
 func (s *Session) AddSite(site string, settings ...string) error {
-	if s.client != nil {
-		cfg := s.cfg
-		cfg.Sites = []string{site}
-		cfg.Set = settings
-		return AddBackgroundSites(context.Background(), cfg, s.Name())
-	}
-
-	list, err := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, s.cfg.SitesFile, []string{site}, settings...)
+	cfg := s.cfg
+	cfg.Sites = []string{site}
+	cfg.Set = settings
+	list, err := ChooseSites(cfg)
 	if err != nil {
-		return &UsageError{err}
+		return err
+	}
+	if s.client != nil {
+		return s.addInBackground(list)
 	}
 
-	err = s.runner.AddSite(list[0])
+	err = s.runner.AddSite(list...)
 	if mistake, ok := errors.AsType[*inputs.UsageError](err); ok {
 		return &UsageError{mistake.Err}
+	}
+	return err
+}
+
+// addInBackground adds sites to a session from [Connect].
+func (s *Session) addInBackground(list []*sites.Site) error {
+	state, err := record.OpenState(s.cfg.StateDir)
+	if err != nil {
+		return err
+	}
+	launcher, err := control.OpenRun(state, s.first.Run)
+	if err != nil {
+		return err
+	}
+
+	u := control.Update{Add: list, Version: s.cfg.Version}
+	_, err = launcher.Update(context.Background(), u, control.Follower{Event: s.cfg.Events, Ask: s.cfg.Ask})
+	if control.HasCode(err, control.CodeBadRequest) {
+		return &UsageError{err}
 	}
 	return err
 }

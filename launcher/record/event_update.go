@@ -3,6 +3,7 @@ package record
 // RunUpdated reports one change that the user has made to a running run or session, with "zorilla update".
 type RunUpdated struct {
 	Change Change `json:"change"`          // what has changed
+	Site   string `json:"site,omitempty"`  // the site that the change concerns
 	Count  int    `json:"count,omitempty"` // the new number of tasks that may run at once
 }
 
@@ -14,5 +15,6 @@ type Change string
 
 // The kinds of change.
 const (
-	ChangeJobs Change = "jobs"
+	ChangeJobs    Change = "jobs"
+	ChangeAddSite Change = "add_site"
 )

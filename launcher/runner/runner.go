@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -154,46 +152,6 @@ func (r *Runner) serveReversePort(ctx context.Context, st *transport.Stream) {
 		}
 		return nil
 	})
-}
-
-// AddSite adds a site to the session and starts pilots there in the background. Jobs that are
-// already running can use it. The error matches [provision.ErrDuplicate] if the name is taken, and
-// [provision.ErrStopped] if the session is going down.
-func (r *Runner) AddSite(site *sites.Site) error {
-	if closed(r.stopping) {
-		return provision.ErrStopped
-	}
-	for _, u := range site.URLs {
-		if gat.Serving(r.cfg.Backends, u.Scheme) == nil {
-			return &inputs.UsageError{Err: gat.SiteErrorf(site.Name, "the session was opened without a backend for %s", u.Scheme)}
-		}
-	}
-
-	// Limit the new site's lease, the time for which its workers run without the launcher. Running jobs
-	// renew their leases at a fixed interval, which sets the lower bound. The session has already recorded
-	// its longest lease on disk, which sets the upper bound.
-	leases := r.cfg.leases()
-	lease := leases.At(site)
-	least := min(leases.Agent, leases.Worker)
-	most := max(leases.Worker, leases.Host)
-	if lease < least || lease > most {
-		return gat.SiteErrorf(site.Name, "the lease of an added site must be from %v to %v", least, most)
-	}
-	r.adding.Lock()
-	defer r.adding.Unlock()
-	if err := r.session.AddSite(site); err != nil {
-		return err
-	}
-	requests := r.session.Requests()
-	added := requests[len(requests)-1]
-	if added.Note != "" && !added.Scheduled { // a cluster reports its request after fitting it to the queue
-		r.events.Emit(record.Noted{Site: site.Name, Text: added.Note})
-	}
-	keepProgram(r.dir, []*sites.Site{site}, r.events)
-	if err := r.keys.AddSite(site); err != nil {
-		r.events.Emit(record.ErrorWarning(site.Name, fmt.Errorf("cannot save this site for zorilla attach: %w", err)))
-	}
-	return nil
 }
 
 // name returns the name of the session.

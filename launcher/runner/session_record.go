@@ -20,6 +20,7 @@ type sessionRecord struct {
 	polls  *record.PollStore
 	dir    *record.Dir
 	events *record.Emitter
+	logins loginRelay // gets all events
 
 	keys    *record.Keys // the saved secrets with which another launcher can take the session over
 	resumed string       // the run of the job that this launcher takes over, if any
@@ -68,7 +69,7 @@ func createRecord(cfg *Config, begun record.Header, earlier string, events func(
 	}
 
 	rec.keys = &record.Keys{Epoch: 1, Sites: sites.Names(cfg.Sites)}
-	rec.events = record.NewEmitter(begun.Run, rec.dir.Journal, events)
+	rec.events = record.NewEmitter(begun.Run, rec.dir.Journal, bothOf(events, rec.logins.event))
 	keepProgram(rec.dir, cfg.Sites, rec.events)
 	return rec, nil
 }
@@ -109,7 +110,7 @@ func reopenRecord(cfg *Config, id, name string, events func(record.Event)) (rec 
 	}
 
 	rec.resumed = name
-	rec.events = record.NewEmitter(id, rec.dir.Journal, events)
+	rec.events = record.NewEmitter(id, rec.dir.Journal, bothOf(events, rec.logins.event))
 	keepProgram(rec.dir, slices.Concat(cfg.Sites, added), rec.events)
 	return rec, added, nil
 }

@@ -152,8 +152,8 @@ func (t *jobTable) guestsUp() (states []record.SiteChanged) {
 	return states
 }
 
-// forward copies a session's event about a site or pilot, a warning, a note or the progress of a step to the
-// event streams of the jobs that may use that site. It ignores other events.
+// forward copies a session's event about a site or pilot, a change, a warning, a note or the progress of a step to
+// the event streams of the jobs that may use that site. It ignores other events.
 func (t *jobTable) forward(e record.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -176,6 +176,8 @@ func (t *jobTable) forward(e record.Event) {
 		} else {
 			delete(t.pilots, d.Node)
 		}
+	case record.RunUpdated:
+		site = d.Site
 	case record.Progressed:
 		site = d.Site
 	case record.Warned:

@@ -3,9 +3,11 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
@@ -28,13 +30,13 @@ const (
 var errNotSteerable = &control.Error{Code: control.CodeBusy, Message: "the run is starting or ending"}
 
 // update implements [control.RunActions].Update for the job of the named run, or for the session if run is empty.
-func (r *Runner) update(ctx context.Context, run string, u control.Update, _ *control.Stream) (reply control.UpdateReply, err error) {
+func (r *Runner) update(ctx context.Context, run string, u control.Update, client *control.Stream) (reply control.UpdateReply, err error) {
 	select {
 	case r.updating <- struct{}{}:
 	case <-ctx.Done():
 		return reply, ctx.Err()
 	}
-	reply.Changes, err = r.applyUpdate(run, u)
+	reply.Changes, err = r.applyUpdate(ctx, run, u, client)
 	<-r.updating
 	if err != nil {
 		return reply, err
@@ -45,15 +47,26 @@ func (r *Runner) update(ctx context.Context, run string, u control.Update, _ *co
 }
 
 // applyUpdate checks an update and applies it. The caller holds r.updating.
-func (r *Runner) applyUpdate(run string, u control.Update) ([]record.RunUpdated, error) {
+func (r *Runner) applyUpdate(ctx context.Context, run string, u control.Update, client *control.Stream) (done []record.RunUpdated, err error) {
 	j, err := r.steerable(run)
 	if err != nil {
 		return nil, err
 	}
 	changes, err := r.checkUpdate(j, u)
 	if err != nil {
-		return nil, badRequest(err)
+		return nil, control.BadRequest(err)
 	}
+
+	// The other changes may rely on the new sites, so they are made only if the logins succeed.
+	if len(u.Add) > 0 {
+		if err := r.addAndLogIn(ctx, u.Add, client); err != nil {
+			return nil, err
+		}
+	}
+	for _, site := range u.Add {
+		done = append(done, record.RunUpdated{Change: record.ChangeAddSite, Site: site.Name})
+	}
+
 	if err := r.keys.SaveUpdate(run, changes); err != nil {
 		return nil, err
 	}
@@ -66,7 +79,7 @@ func (r *Runner) applyUpdate(run string, u control.Update) ([]record.RunUpdated,
 		events.Emit(c)
 		r.limitWorkers(j, c.Count)
 	}
-	return changes, nil
+	return append(done, changes...), nil
 }
 
 // steerable returns the job of a run, or nil if run is empty. It fails unless the job or the session accepts changes now.
@@ -85,8 +98,21 @@ func (r *Runner) steerable(run string) (*jobRun, error) {
 	return nil, errNotSteerable
 }
 
-// checkUpdate returns the changes that an update makes. The job is nil for an update of the session.
+// checkUpdate checks an update, and returns its changes other than added sites. The job is nil for an update of the session.
 func (r *Runner) checkUpdate(j *jobRun, u control.Update) (changes []record.RunUpdated, err error) {
+	if err := r.mayChangeSites(j); err != nil && u.ChangesSites() {
+		return nil, err
+	}
+	isOtherVersion := u.Version != "" && u.Version != r.cfg.Version
+	if isOtherVersion && len(u.Add) > 0 {
+		return nil, fmt.Errorf("it runs zorilla %s, but this command is zorilla %s", r.cfg.Version, u.Version)
+	}
+	for _, site := range u.Add {
+		if err := r.checkAdded(j, site); err != nil {
+			return nil, gat.AtSite(site.Name, err)
+		}
+	}
+
 	switch {
 	case u.Jobs == nil: // the limit stays
 	case j == nil:
@@ -99,6 +125,19 @@ func (r *Runner) checkUpdate(j *jobRun, u control.Update) (changes []record.RunU
 		changes = append(changes, record.RunUpdated{Change: record.ChangeJobs, Count: sweep.Workers(j.job.Sweep, *u.Jobs)})
 	}
 	return changes, nil
+}
+
+// mayChangeSites returns an error unless the sites belong to the run j, or to a session that takes jobs if j is nil.
+func (r *Runner) mayChangeSites(j *jobRun) error {
+	switch {
+	case r.session.Dedicated():
+		return nil
+	case r.resumed != "":
+		return errors.New("its sites belong to a session that was killed")
+	case j != nil:
+		return hint.Errorf(errors.New("its sites belong to a session"), "name the session instead: zorilla update %s", r.dir.Name)
+	}
+	return nil
 }
 
 // limitWorkers sets the number of a sweep's workers. The caller holds r.updating.
@@ -138,8 +177,4 @@ func (r *Runner) awaitConfirmation(ctx context.Context) (unaware []string) {
 			return unaware
 		}
 	}
-}
-
-func badRequest(err error) error {
-	return &control.Error{Code: control.CodeBadRequest, Message: err.Error(), Parts: hint.Of(err)}
 }

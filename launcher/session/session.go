@@ -60,7 +60,7 @@ type Session struct {
 	listening bool // guarded by adding
 
 	mu       sync.Mutex
-	redialer gat.Asker // prompts the user who is logging in again; nil outside Redial
+	redialer gat.Asker // see [Session.RedirectPrompts]; may be nil
 }
 
 // NewID returns a random name for a session or a run.

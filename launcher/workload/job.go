@@ -162,6 +162,10 @@ type Job struct {
 	ReadsPythonPath bool
 	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.
 	ReadEnv []string
+
+	// SetupVariables names the exported variables that the program reads, and that it gets from the setup of its sites.
+	SetupVariables []string
+
 	// Stale has the candidates for [wire.Program].Stale. It includes names that no pilot has.
 	Stale []string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is

@@ -65,8 +65,13 @@ func (r *resolver) sendReadVariables() error {
 	var undecided []string
 	for _, kv := range r.unsentVariables(r.environ()) {
 		name, value, _ := strings.Cut(kv, "=")
+		isRead := r.readsVariable(name)
+		if isRead && r.isInSomeSetup(name) {
+			j.SetupVariables = append(j.SetupVariables, name)
+		}
+
 		switch {
-		case !r.readsVariable(name): // no worker needs it
+		case !isRead: // no worker needs it
 		case isPlainSetting(name, value) && !r.isInSomeSetup(name): // it would replace the value of that site
 			j.ReadEnv = append(j.ReadEnv, kv)
 		case hasOtherLogin && !r.read.Assigned[name]:

@@ -111,6 +111,7 @@ func (w *World) machinesFor(lease time.Duration) workload.Machines {
 	m := workload.Machines{Dir: w.projectDir(), SitesFile: filepath.Join(w.dir, "sites.toml")}
 	check(os.WriteFile(m.SitesFile, w.sitesFile(), 0o600))
 
+	w.locked(func() { m.Sites = w.firstSites() })
 	m.Pilot = w.pilotFile()
 	m.Lease = lease
 	if c := w.cloud(); c != nil {

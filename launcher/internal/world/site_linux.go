@@ -23,6 +23,8 @@ type Site struct {
 	queue  *queue   // nil unless the site is a cluster
 	cloud  *cloud   // nil unless the site is a cloud
 
+	isSpare bool // see [Site.Spare]
+
 	machines  []*Machine
 	slowness  Slowness
 	home      Home

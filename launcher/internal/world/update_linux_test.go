@@ -1,10 +1,12 @@
 package world_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -137,4 +139,87 @@ func TestInterruptAfterLowerLimit(t *testing.T) {
 		w.Require(r.Exit == record.ExitInterrupted && r.Status.Sweep.Stopped == 2, "status %d with %d stopped tasks", r.Exit, r.Status.Sweep.Stopped)
 		w.Require(w.Elapsed()-began < 20*time.Second, "the stop has taken %v", w.Elapsed()-began)
 	})
+}
+
+func TestAddSite(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		solo := w.Host("solo", 1)
+		das := w.Cluster("das", 2).Spare()
+		run := w.Start(world.Job{Tasks: 9, Takes: 2 * time.Minute})
+		run.AwaitReady(solo)
+
+		update(w, run, control.Update{Add: das.Entry()})
+		then(run, 3*time.Minute)
+		run.Succeeds()
+		w.Require(run.StartsSince(das, 0) >= 3, "%d tasks have run at the added site", run.StartsSince(das, 0))
+	})
+}
+
+// The default lease of a host is longer than that of a run in a cloud.
+func TestAddHostToCloud(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		w.Cloud("sky", 50*iaas.Dollar, "pilots = 1")
+		solo := w.Host("solo", 1).Spare()
+		run := w.Start(world.Job{Tasks: 4, Takes: time.Minute})
+		run.AwaitStarts(1)
+
+		update(w, run, control.Update{Add: solo.Entry()})
+		run.Succeeds()
+		w.Require(run.StartsSince(solo, 0) > 0, "no task has run at the added site")
+	})
+}
+
+// An added cloud needs a cap and the user's consent, as at the start.
+func TestAddCloud(t *testing.T) {
+	addCloud := func(w *world.World) *world.Site {
+		return w.Cloud("sky", 50*iaas.Dollar, "pilots = 1", "after = '1s'").Spare()
+	}
+	job := world.Job{Tasks: 4, Takes: 3 * time.Minute}
+
+	t.Run("max-cost", func(t *testing.T) {
+		world.Run(t, func(w *world.World) {
+			solo := w.Host("solo", 1)
+			sky := addCloud(w) // so the run gets --max-cost
+			run := w.Start(job)
+			run.AwaitReady(solo)
+
+			update(w, run, control.Update{Add: sky.Entry()})
+			run.Succeeds()
+			w.Require(run.StartsSince(sky, 0) > 0, "no task has run at the cloud")
+		})
+	})
+
+	for _, answer := range []string{"yes", "no"} {
+		t.Run(answer, func(t *testing.T) {
+			world.Run(t, func(w *world.World) {
+				solo := w.Host("solo", 1)
+				run := w.Start(job)
+				run.AwaitReady(solo)
+
+				sky := addCloud(w)
+				entry := sky.Entry()
+				_, err := run.Update(control.Update{Add: entry})
+				w.Require(control.HasCode(err, control.CodeBadRequest), "without a cap: %v", err)
+
+				entry[0].Cloud.MaxCost = 50 * iaas.Dollar
+				var last record.SiteChanged
+				_, err = run.UpdateFollowed(control.Update{Add: entry, Jobs: new(3)}, control.Follower{
+					Ask: func(context.Context, string, string, bool) (string, error) { return answer, nil },
+					Event: func(e record.Event) {
+						if changed, ok := e.Data.(record.SiteChanged); ok {
+							last = changed
+						}
+					},
+				})
+				run.Succeeds()
+				changes := len(world.Events[record.RunUpdated](run))
+				if answer == "yes" {
+					w.Require(err == nil && changes == 2 && run.StartsSince(sky, 0) > 0, "got %v and %d changes, or no task has run at the cloud", err, changes)
+					return
+				}
+				w.Require(control.HasCode(err, control.CodeFailed) && last.State == record.SiteFailed, "got %v after %+v", err, last)
+				w.Require(sky.Rented() == 0 && changes == 1, "%d instances were rented, or -j has changed", sky.Rented())
+			})
+		})
+	}
 }
