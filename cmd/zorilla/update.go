@@ -26,7 +26,7 @@ details, run "zorilla help steering".
 
 Examples:
    zorilla update zorilla-last -j 8
-   zorilla update zorilla-last --add-site das --set das.queue=long
+   zorilla update zorilla-last --add-site das --drop-site lab
 
 Exit status: 0 if the run has changed; 2 for a mistake in the command, or a change that the run
 cannot follow, in which case nothing has changed; 3 if the run has no launcher, or a login has failed.`
@@ -40,6 +40,7 @@ func updateCommand(stdout, stderr *os.File) *cli.Command {
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "jobs", Aliases: []string{"j"}, Usage: "run at most `N` tasks at once; 0 removes the limit", HideDefault: true},
 			&cli.StringSliceFlag{Name: "add-site", Usage: "also use `SITE`: its name, an SSH host or a URL"},
+			&cli.StringSliceFlag{Name: "drop-site", Usage: "let the site `NAME` finish its tasks, and clean it up"},
 			&cli.StringFlag{Name: "sites", Usage: "read the added sites from `FILE`", DefaultText: "your own"},
 			ungrouped(setFlag()),
 		},
@@ -126,14 +127,15 @@ func updateOf(c *cli.Command) (u control.Update, err error) {
 		return u, usage(c.FullName(), "-j %d: the value must be at least 0", *u.Jobs)
 	}
 
+	u.Drop = c.StringSlice("drop-site")
 	m := workload.Machines{Sites: c.StringSlice("add-site"), SitesFile: c.String("sites"), Set: c.StringSlice("set")}
 	switch {
 	case len(m.Sites) > 0:
 		u.Add, err = frontend.ChooseSites(configOf(workload.Request{Machines: m}))
 	case len(m.Set) > 0 || c.IsSet("sites"):
 		err = usage(c.FullName(), "--set and --sites apply only to the sites of --add-site")
-	case u.Jobs == nil:
-		err = usage(c.FullName(), "nothing to change: add -j or --add-site")
+	case u.Jobs == nil && !u.ChangesSites():
+		err = usage(c.FullName(), "nothing to change: add -j, --add-site or --drop-site")
 	}
 	return u, err
 }

@@ -56,6 +56,15 @@ func newCleaner(s *Site) *cleaner {
 	return c
 }
 
+// reset prepares for the cleanup at the end of the session.
+func (c *cleaner) reset(offline bool) {
+	c.offline = offline
+	c.waited = 0
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.err = nil
+}
+
 // NoteRemains stores a pilot's report of a directory that it could not remove. It ignores reports
 // from hosts that the launcher cleans itself.
 func (s *Site) NoteRemains(e core.Remains) {

@@ -1,6 +1,6 @@
 // Package provision starts pilots at the sites of a session, and removes everything afterwards.
 //
-// A [Provisioner] manages a set of sites that can grow while it runs. It takes a plain [Config] and
+// A [Provisioner] manages a set of sites that can change while it runs. It takes a plain [Config] and
 // reaches the rest of the launcher only through the small interfaces in [Deps]. It knows nothing of
 // programs, files or workers. Of the jobs it sees only their total [Demand].
 //

@@ -126,6 +126,7 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 	h.Cache = s.config.Cache.Dir
 	err := s.installer.Probe(ctx, h.Host, s.config.Scratch)
 	if err == nil {
+		s.noteHost(h.Hostname)
 		err = s.installer.CanPlace(ctx, h.Host)
 	}
 	if err == nil {

@@ -127,6 +127,9 @@ func (d *hostsDriver) countCores(h *siteHost) {
 // startPilot starts one pilot. A pilot without a hub listens on a socket until the launcher connects to
 // it.
 func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
+	if d.isDropped() {
+		return nil
+	}
 	d.countCores(h)
 
 	rec := d.cfg.bootRecord(&d.request, wire.RolePilot)
@@ -376,6 +379,7 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 
 	switch {
 	case h == nil, start != nil && start.replaced: // the host is unknown, or this pilot has been replaced already
+	case d.isDropped(): // no pilot is started again
 	case idle && !d.status.is(record.SiteFailed):
 		d.idleHosts = append(d.idleHosts, h)
 		d.dormant = betweenJobs

@@ -120,6 +120,7 @@ func (d localDriver) deploy(ctx context.Context) error {
 	h := newSiteHost(d.Site, &host.Host{Name: d.Name(), Gat: d.login.Site}, d)
 	d.login.noteAnswer()
 	h.Hostname, _ = os.Hostname()
+	d.noteHost(h.Hostname)
 	if err := d.installer.HasPaths(ctx, h.Host); err != nil {
 		return err
 	}

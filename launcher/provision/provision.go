@@ -54,6 +54,7 @@ type Provisioner struct {
 	deploys sync.WaitGroup // goroutines that create remote resources
 	expects atomic.Bool    // see [Provisioner.ExpectResults]
 
+	dropped    sync.Map    // the names of the dropped sites, as keys
 	unsendable sync.Map    // has a [resultsPlace] as each key; see [Provisioner.MayDownload]
 	discards   atomic.Bool // see [Provisioner.Discard]
 
@@ -207,7 +208,7 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 
 	var detect func(context.Context, sites.Needs) error
 	switch site := pending.request.Site; {
-	case p.deps.OnlyCollects && !pending.rediscover: // the site must not be contacted
+	case (p.deps.OnlyCollects || p.IsDropped(site.Name)) && !pending.rediscover: // the site must not be contacted
 	case site.MayHaveScheduler:
 		detect = pending.detect
 	case site.MayRefuseShell() && site.After == 0: // a deferred site must not be contacted yet
@@ -215,7 +216,7 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 	}
 	if detect == nil {
 		s := p.publish(pending)
-		return func() { s.run(p.work, nil) }
+		return func() { s.run(s.work, nil) }
 	}
 
 	added := p.deps.Observer.Expect()
@@ -223,7 +224,7 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 		err := detect(p.work, p.cfg.Needs)
 		s := p.publish(pending)
 		added()
-		s.run(p.work, err)
+		s.run(s.work, err)
 	}
 }
 
@@ -291,6 +292,9 @@ func (p *Provisioner) publish(pending *pendingSite) *Site {
 	p.sites = append(p.sites, s)
 	p.mu.Unlock()
 	p.deps.Observer.SiteAdded(s)
+	if s.isDropped() {
+		s.beginDrop()
+	}
 	return s
 }
 
@@ -387,8 +391,8 @@ func (p *Provisioner) Clean(ctx context.Context, failed bool) {
 	var wg sync.WaitGroup
 	for _, s := range p.Sites() {
 		needsLogin := s.traits.Remote && s.traits.Shell
-		s.cleaner.offline = offline && needsLogin && !s.Paid() // instances cost money, so they get the full time
-		wg.Go(func() { s.finish(ctx, failed) })
+		isOffline := offline && needsLogin && !s.Paid() // instances cost money, so they get the full time
+		wg.Go(func() { s.finishLast(ctx, failed, isOffline) })
 	}
 	wg.Wait()
 }

@@ -115,7 +115,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		}
 		d.owner.spawn(d.awaitEarlierPilots)
 	}
-	d.owner.spawn(d.watchShared)
+	d.owner.spawn(func(context.Context) { d.watchShared(ctx) })
 	if d.request.HubOnly {
 		return nil // the loop never becomes active
 	}
@@ -133,7 +133,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 
 	// Stop the queue's loop when ctx ends. Provisioner.Stop waits for this goroutine, so no submission
 	// begins during the cleanup.
-	d.owner.spawn(func(ctx context.Context) {
+	d.owner.spawn(func(context.Context) {
 		<-ctx.Done()
 		d.call(func(l *queueLoop) { l.phase = stopped })
 	})

@@ -100,6 +100,7 @@ func (h *headNode) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	s.noteHost(head.Hostname)
 	if err := s.installer.CanPlace(ctx, head.Host); err != nil {
 		return err
 	}

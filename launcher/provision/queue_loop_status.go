@@ -72,7 +72,8 @@ func (l *queueLoop) withholdsFailure() bool {
 func (l *queueLoop) takeFailure() error {
 	d := l.d
 	err := l.queue.Err()
-	if err == nil || l.reportedFailure || l.withholdsFailure() {
+	isFailure := err != nil && !errors.Is(err, errDropped)
+	if !isFailure || l.reportedFailure || l.withholdsFailure() {
 		return nil
 	}
 	l.reportedFailure = true

@@ -58,6 +58,12 @@ type Site struct {
 	logs      *logFetcher
 	driver    driver
 
+	work      context.Context // ends with that of the provisioner, or when the site is dropped and done
+	halt      context.CancelFunc
+	cleaning  chan struct{} // semaphore that is held during a cleanup
+	windsDown atomic.Bool   // see [Site.beginDrop]
+	hostsSeen sync.Map      // see [Site.hostNames]
+
 	wg             sync.WaitGroup // goroutines that monitor the site's hub and pilots
 	maxWorkers     atomic.Int64
 	hubLifetime    atomic.Int64                       // see [Site.HubLifetime]
@@ -112,10 +118,12 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 		status:    pending.login.status,
 		ledger:    pending.ledger,
 		login:     pending.login,
+		cleaning:  make(chan struct{}, 1),
 		deploying: 1,
 		creations: make(map[context.Context]context.CancelFunc),
 	}
 
+	s.work, s.halt = context.WithCancel(p.work)
 	s.tokens = &admission{Signer: p.deps.Signer, site: config.Name, node: p.deps.Node, keys: p.deps.Keys, log: s.log}
 	s.installer = host.NewInstaller(host.InstallConfig{
 		Session:     p.cfg.Session,
@@ -180,7 +188,7 @@ func (s *Site) Nudge() { s.driver.nudge() }
 func (s *Site) MayGrow() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.finishing && (s.deploying > 0 || s.driver.mayGrow())
+	return !s.finishing && !s.isDropped() && (s.deploying > 0 || s.driver.mayGrow())
 }
 
 // Failure returns why the site has supplied fewer pilots than requested, or nil.
@@ -196,6 +204,7 @@ func (s *Site) PilotUp(p wire.Peer) {
 		return // the pilot has joined only to report why it cannot work
 	}
 	s.login.mayHaveWork.Store(true)
+	s.noteHost(p.Name)
 	s.status.note(freeText(s.Name(), p.Offer, s.deps.Demand.Workload().MinCores, s.runsTasks()))
 	s.driver.pilotUp(p)
 }
@@ -214,7 +223,7 @@ func (s *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	}
 
 	s.status.change(func(c *record.SiteChanged) { countDown(c, p) })
-	if s.needed() && !s.leftIdle(reason) {
+	if s.needed() && !s.leftIdle(reason) && !s.isDropped() {
 		s.owner.spawn(s.logs.fetch)
 	}
 	s.driver.pilotDown(p, reason)
@@ -301,7 +310,7 @@ func (s *Site) Deserted() bool { return s.deserted.Load() && !s.Searching() }
 
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {
-	if s.deps.OnlyCollects && s.earlier == nil {
+	if (s.deps.OnlyCollects || s.isDropped()) && s.earlier == nil {
 		return nil // the site has no results
 	}
 	if s.traits.Deferred && s.earlier == nil {
@@ -310,6 +319,7 @@ func (s *Site) deploy(ctx context.Context) error {
 		}
 	}
 
+	s.awaitEarlyCleanups(ctx)
 	s.UpdateLimit()
 	if err := s.ledger.addLogin(s.config); err != nil {
 		return err

@@ -15,6 +15,7 @@ type Change string
 
 // The kinds of change.
 const (
-	ChangeJobs    Change = "jobs"
-	ChangeAddSite Change = "add_site"
+	ChangeJobs     Change = "jobs"
+	ChangeAddSite  Change = "add_site"
+	ChangeDropSite Change = "drop_site"
 )

@@ -47,11 +47,12 @@ type Keys struct {
 	V       int `json:"v"` // see [stored.Keys]
 	Results int // the format of the results at the sites; see [stored.Results]
 
-	Epoch     uint32   // number of the launcher: 1 for the first, and one more for each that takes over
-	Authority []byte   // the session's certificate authority, in PEM format
-	Program   string   // name under which hubs serve their binary to compute nodes
-	Sites     []string // site names in order; the names of the sites' sockets depend on the order
-	Added     [][]byte // the sites that were added while the session ran, in gob encoding; see [Keys.AddSite]
+	Epoch     uint32       // number of the launcher: 1 for the first, and one more for each that takes over
+	Authority []byte       // the session's certificate authority, in PEM format
+	Program   string       // name under which hubs serve their binary to compute nodes
+	Sites     []string     // site names in order; the names of the sites' sockets depend on the order
+	Added     [][]byte     // the sites that were added while the session ran, in gob encoding; see [Keys.AddSite]
+	Updates   []RunUpdated `json:",omitempty"` // the other changes of the sites, in order; see [Keys.SaveUpdate]
 	Tokens    map[string][]wire.Token
 	Guests    json.RawMessage     `json:",omitempty"` // the session's invitations and guests; see [Keys.SetGuests]
 	Jobs      map[string]SavedJob // the jobs that can be taken over, by the names of their runs

@@ -25,6 +25,7 @@ type EarlierSite struct {
 	Pilots                 map[string]int // number of pilots started on each host; the login host has the empty name
 	Sweep                  bool           // the job that is taken over is a sweep
 	Ended                  bool           // that job has ended, so the launcher only downloads its results
+	Dropped                bool           // the user has dropped the site
 	OtherJobs              bool           // the session has further jobs, which wait for other launchers
 
 	name  string
@@ -50,6 +51,7 @@ func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool)
 				Pilots:      make(map[string]int),
 				Sweep:       saved.Sweep,
 				Ended:       saved.Ended != "",
+				Dropped:     slices.Contains(k.Updates, RunUpdated{Change: ChangeDropSite, Site: m.Site}),
 				OtherJobs:   k.OthersContinue(name),
 
 				name:  m.Site,
@@ -77,7 +79,7 @@ func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool)
 // Wanted waits until the site's pilots have had time to reconnect and there are tasks or workers left to start. It
 // returns false if the job or ctx ends first, so that the caller starts no unnecessary pilot.
 func (s *EarlierSite) Wanted(ctx context.Context) bool {
-	if s.Ended {
+	if s.Ended || s.Dropped {
 		return false
 	}
 

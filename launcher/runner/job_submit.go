@@ -147,6 +147,7 @@ func (j *jobRun) saveLocal() {
 
 // startPrimary makes the launcher's node the job's primary.
 func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
+	isUpdated := j.limit > 0 || len(j.handover.keys.SiteUpdates()) > 0
 	answer := make(chan error, 1)
 	err := j.agent.Call(ctx, func(now mono.Instant, n *core.Node) {
 		collected, startErr := j.run.Start()
@@ -154,8 +155,9 @@ func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
 			j.workers.changed(e)
 		}
 		answer <- errors.Join(startErr, n.Submit(now, spec))
-		if j.limit > 0 {
-			core.LimitWorkers(n, now, j.jobID, j.job.Workers)
+		if isUpdated { // pilots may have missed the change, and have more workers than they may now
+			counts, _ := n.Job(j.jobID)
+			core.LimitWorkers(n, now, j.jobID, min(counts.Want, cmp.Or(j.limit, counts.Want)))
 		}
 	})
 	if err != nil {

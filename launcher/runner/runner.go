@@ -111,6 +111,9 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 	r.supply = s.Supply
 	r.replicas.Endpoint = s.Endpoint
 	r.startSites = sync.OnceValue(func() error {
+		for _, c := range rec.keys.SiteUpdates() { // those of an earlier launcher
+			r.changeSite(c)
+		}
 		err := s.AddSite(cfg.Sites...)
 		if _, ok := errors.AsType[*session.SiteError](err); ok {
 			return &inputs.UsageError{Err: err}
@@ -163,8 +166,10 @@ func (r *Runner) outlivesLauncher() bool {
 	return r.cfg.Name != "" || r.session.Dedicated() || r.resumed != ""
 }
 
-// Sites returns the sites of the session. The caller must not change them.
-func (r *Runner) Sites() []*sites.Site { return r.session.Sites() }
+// Sites returns the sites of the session, without the dropped ones. The caller must not change them.
+func (r *Runner) Sites() []*sites.Site {
+	return slices.DeleteFunc(r.session.Sites(), func(s *sites.Site) bool { return r.session.IsDropped(s.Name) })
+}
 
 // AskFiles answers a query about the files of one of the session's sites.
 func (r *Runner) AskFiles(ctx context.Context, q sitefiles.Query) (sitefiles.Reply, error) {

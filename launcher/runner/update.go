@@ -71,13 +71,14 @@ func (r *Runner) applyUpdate(ctx context.Context, run string, u control.Update, 
 		return nil, err
 	}
 
-	events := r.events
-	if j != nil {
-		events = j.events
-	}
 	for _, c := range changes {
-		events.Emit(c)
-		r.limitWorkers(j, c.Count)
+		if c.Change == record.ChangeJobs {
+			j.events.Emit(c)
+			r.limitWorkers(j, c.Count)
+		} else {
+			r.events.Emit(c)
+			r.changeSite(c)
+		}
 	}
 	return append(done, changes...), nil
 }
@@ -111,6 +112,13 @@ func (r *Runner) checkUpdate(j *jobRun, u control.Update) (changes []record.RunU
 		if err := r.checkAdded(j, site); err != nil {
 			return nil, gat.AtSite(site.Name, err)
 		}
+	}
+
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(u.Drop))) {
+		if err := r.checkDropped(name, u); err != nil {
+			return nil, gat.AtSite(name, err)
+		}
+		changes = append(changes, record.RunUpdated{Change: record.ChangeDropSite, Site: name})
 	}
 
 	switch {

@@ -66,7 +66,13 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 	return err
 }
 
-// Sites returns the descriptions of all sites, in the order in which they were added. The caller
+// DropSite calls [provision.Provisioner.Drop].
+func (s *Session) DropSite(name string) { s.provisioner.Drop(name) }
+
+// IsDropped reports whether [Session.DropSite] was called for a site.
+func (s *Session) IsDropped(name string) bool { return s.provisioner.IsDropped(name) }
+
+// Sites returns the descriptions of all sites, including dropped ones, in the order in which they were added. The caller
 // must not change them.
 func (s *Session) Sites() []*sites.Site {
 	var list []*sites.Site
@@ -139,5 +145,6 @@ func (s *Session) Hubs() Hubs {
 		}
 		return nil
 	}
-	return Hubs{agent: s.Agent, sites: s.Sites(), failure: failure}
+	list := slices.DeleteFunc(s.Sites(), func(site *sites.Site) bool { return s.IsDropped(site.Name) })
+	return Hubs{agent: s.Agent, sites: list, failure: failure}
 }

@@ -50,3 +50,9 @@ func (j *Job) readsFromSites() bool {
 	hasInputs := slices.ContainsFunc(j.Inputs, func(in Input) bool { return in.Site != "" })
 	return hasList || hasTable || hasInputs || len(j.SiteValues.Sites) > 0
 }
+
+// UsesFilesAt reports whether the job reads its inputs from the named site, or writes its results there.
+func (j *Job) UsesFilesAt(site string) bool {
+	hasInputs := slices.ContainsFunc(j.Inputs, func(in Input) bool { return in.Site == site })
+	return hasInputs || slices.Contains(j.SiteValues.Sites, site) || j.SiteOut.Site == site
+}

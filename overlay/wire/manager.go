@@ -56,6 +56,8 @@ type Appointment struct {
 	// Revision is 0 until the user changes the limits of a running sweep, and grows with each change. The manager
 	// confirms it with [Appointed].
 	Revision uint32 `cbor:"43,keyasint,omitempty"`
+	// Dropped is set if the user has dropped the site. Its manager lets the running tasks finish, and starts no worker.
+	Dropped bool `cbor:"44,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

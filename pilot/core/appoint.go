@@ -13,11 +13,12 @@ import (
 
 // An appointer chooses the managers of one job, and keeps them up to date. It runs on the launcher.
 type appointer struct {
-	overlay  *member.Node
-	job      wire.JobID
-	primary  *job.Primary
-	terms    func(site string) job.Terms
-	hubsOnly bool // only hubs may be managers, because the tasks have their own input files, which only hubs cache
+	overlay   *member.Node
+	job       wire.JobID
+	primary   *job.Primary
+	terms     func(site string) job.Terms
+	isDropped func(site string) bool // see [DropSite]
+	hubsOnly  bool                   // only hubs may be managers, because the tasks have their own input files, which only hubs cache
 
 	sites    []job.ManagedSite
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
@@ -216,7 +217,11 @@ func (a *appointer) choose(now mono.Instant, allotted map[string]int) {
 		if t.Lease <= 0 {
 			continue
 		}
-		if isGang || t.MayGetWorkers() || works(p.ID) {
+		needsManagers := isGang || t.MayGetWorkers() || works(p.ID)
+		if a.isDropped(p.Site) { // the mandate from an earlier launcher must be replaced
+			needsManagers = !isGang
+		}
+		if needsManagers {
 			a.sites = append(a.sites, job.ManagedSite{Name: p.Site})
 			a.managers[p.Site] = nil
 		}
@@ -231,6 +236,7 @@ func (a *appointer) choose(now mono.Instant, allotted map[string]int) {
 		s.Terms = a.terms(s.Name)
 		s.Reached = slices.ContainsFunc(list, func(id wire.NodeID) bool { return a.overlay.Link(id) != nil })
 		s.Idle = slices.ContainsFunc(pilots[s.Name], func(id wire.NodeID) bool { return !a.primary.Pilots.Granted(id) })
+		s.Dropped = a.isDropped(s.Name)
 		s.MaxWorkers = allotted[s.Name]
 		s.Until = a.overlay.Date(now.Add(s.Lease))
 		if s.Reached {

@@ -30,7 +30,7 @@ func (h Hosts) Load(except []wire.JobID) (workers int, busy map[string]bool) {
 		if !p.AllowsSite(h.site) {
 			continue
 		}
-		if !slices.Contains(except, p.id) {
+		if !slices.Contains(except, p.id) && !h.n.jobs.isDropped(h.site) {
 			workers += p.Remaining()
 		}
 		for _, peer := range h.peers {
@@ -47,6 +47,16 @@ func (h Hosts) Names() (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// Pilots returns the pilots of the site.
+func (h Hosts) Pilots() (pilots []wire.NodeID) {
+	for _, peer := range h.peers {
+		if peer.Role == wire.RolePilot {
+			pilots = append(pilots, peer.ID)
+		}
+	}
+	return pilots
 }
 
 // HasHub reports whether the site has a hub that has not been given up.

@@ -34,6 +34,7 @@ type jobs struct {
 	managerRoles []*managerRole
 	next         mono.Instant   // when tickJobs is due
 	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
+	dropped      []string       // see [DropSite]
 	idle         *idlePilots    // nil except on a hub whose launcher is away
 }
 
@@ -230,7 +231,7 @@ func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Cl
 		more = min(more, max(0, most-p.Pilots.WorkersAt(site)))
 	}
 
-	if !p.AllowsSite(site) {
+	if !p.AllowsSite(site) || js.isDropped(site) {
 		more = 0
 	}
 	if int(m.Workers) <= more {

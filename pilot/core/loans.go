@@ -19,6 +19,9 @@ func (a *appointer) partners() map[string][]wire.Partner {
 	for _, group := range a.groups() {
 		var all []wire.Partner
 		for _, site := range group {
+			if site.Dropped {
+				continue
+			}
 			all = append(all, wire.Partner{Site: site.Name, Managers: a.managers[site.Name], Timeout: site.Timeout})
 		}
 		for i, p := range all {

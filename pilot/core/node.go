@@ -367,6 +367,7 @@ func (js *jobs) lead(now mono.Instant, spec job.Spec) (*primary, error) {
 
 	if a != nil {
 		a.primary = jp
+		a.isDropped = js.isDropped
 		a.postpone(now)
 	}
 

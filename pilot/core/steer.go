@@ -20,6 +20,23 @@ func LimitWorkers(n *Node, now mono.Instant, id wire.JobID, workers int) {
 	n.settle(now)
 }
 
+// DropSite makes the workers of all sweeps at a site exit after their current tasks. No job of the launcher n gets workers
+// there again.
+func DropSite(n *Node, now mono.Instant, site string) {
+	js := &n.jobs
+	js.dropped = append(js.dropped, site)
+	for _, p := range slices.Clone(js.primaries) {
+		if p.Sweep() != nil {
+			p.Sweep().RetireAt(now, site, js.out.jobEffects())
+			p.appointer.revise(now)
+			js.absorbJob(now, p)
+		}
+	}
+	n.settle(now)
+}
+
+func (js *jobs) isDropped(site string) bool { return slices.Contains(js.dropped, site) }
+
 // revise schedules appointments with a new revision.
 func (a *appointer) revise(now mono.Instant) {
 	if a != nil {

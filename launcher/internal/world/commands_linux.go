@@ -66,6 +66,7 @@ type Launch struct {
 	stalls       map[*Site]stall
 	cancelled    map[string]cancellation // by the name of the task's directory
 	atOnce       int                     // the present value of -j; 0 means no limit
+	dropped      []string                // the names of the sites that the user has dropped
 	isSelective  bool                    // the last rerun has a selector
 
 	isHidden           bool // see [Launch.HideOutput]
@@ -598,6 +599,7 @@ func (l *Launch) RerunWith(edit func(*workload.Earlier)) {
 	r.Machines = l.w.machinesFor(l.job.Lease)
 	l.w.locked(func() {
 		l.atOnce = l.job.AtOnce
+		l.dropped = nil
 		l.isSelective = r.Spec.Earlier.Selector != nil
 		l.session = nil
 		if l.stoppedAt.After(l.rerunAt) {

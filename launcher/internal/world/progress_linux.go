@@ -56,6 +56,9 @@ func (l *Launch) extendStall(s *Site) bool {
 
 // isPromisedBy reports whether the user expects a site to work on the job without the launcher. The caller holds w.mu.
 func (l *Launch) isPromisedBy(s *Site) bool {
+	if slices.Contains(l.dropped, s.Name) {
+		return false
+	}
 	if len(l.ready) == 0 || l.result != nil || l.stoppedAt.After(l.launcher.started) {
 		return false
 	}

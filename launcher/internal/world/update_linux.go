@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // This file changes running jobs.
@@ -83,9 +84,17 @@ func (l *Launch) UpdateFollowed(u control.Update, user control.Follower) (contro
 
 // noteUpdated records a change of the job. The caller holds w.mu.
 func (l *Launch) noteUpdated(e record.RunUpdated) {
-	if e.Change == record.ChangeJobs {
+	switch e.Change {
+	case record.ChangeJobs:
 		l.atOnce = e.Count
+	case record.ChangeDropSite:
+		l.dropped = append(l.dropped, e.Site)
 	}
+}
+
+// Leftovers describes the files, processes, batch jobs and instances that the job's session has at a site.
+func (l *Launch) Leftovers(s *Site) []string {
+	return s.leftovers(wire.SessionID(l.record().Owner()), nil)
 }
 
 // StartsSince returns how many of the job's programs have started at a site, after the given time of the scenario.

@@ -223,3 +223,80 @@ func TestAddCloud(t *testing.T) {
 		})
 	}
 }
+
+// A dropped site finishes its running tasks, starts no other, and is cleaned up while the run continues.
+func TestDropSite(t *testing.T) {
+	for name, add := range map[string]func(*world.World) *world.Site{
+		"hosts":   func(w *world.World) *world.Site { return w.Hosts("lab", 2) },
+		"cluster": func(w *world.World) *world.Site { return w.Cluster("das", 2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+				solo := w.Host("solo", 1)
+				site := add(w)
+				run := w.Start(world.Job{Tasks: 14, Takes: time.Minute})
+				run.AwaitReady(solo, site)
+				run.AwaitStarts(6) // the pilots have now prefetched tasks
+				w.Sleep(20 * time.Second)
+
+				update(w, run, control.Update{Drop: []string{site.Name}})
+				changed := w.Elapsed()
+				then(run, 4*time.Minute)
+				w.Require(run.StartsSince(solo, changed) >= 4, "the other site has started %d tasks", run.StartsSince(solo, changed))
+
+				w.Sleep(time.Minute)
+				w.Require(!run.Ended() && len(run.Leftovers(site)) == 0, "the site still has %v", run.Leftovers(site))
+				run.Succeeds()
+				w.Require(run.StartsSince(site, changed) == 0 && run.Starts() == 14, "%d starts, %d at the dropped site", run.Starts(), run.StartsSince(site, changed))
+			})
+		})
+	}
+}
+
+// A site that was dropped and cleaned up is not used by the next launcher.
+func TestAttachAfterDroppedSiteIsClean(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		solo := w.Host("solo", 1)
+		das := w.Cluster("das", 2)
+		go das.Occupy(3 * time.Minute)
+		run := w.Start(world.Job{Tasks: 3, Takes: 3 * time.Minute})
+		run.AwaitReady(solo, das)
+		update(w, run, control.Update{Drop: []string{"das"}})
+		w.Sleep(time.Minute)
+		w.Require(len(run.Leftovers(das)) == 0, "the site still has %v", run.Leftovers(das))
+
+		run.Launcher().Kill()
+		w.Require(run.Attach(), "the run cannot be taken over")
+		w.Sleep(time.Minute)
+		w.Require(len(run.Leftovers(das)) == 0, "the site has %v again", run.Leftovers(das))
+		run.Succeeds()
+	})
+}
+
+// The instances of a dropped cloud end after their tasks.
+func TestDropCloud(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		w.Host("solo", 1)
+		sky := w.Cloud("sky", 50*iaas.Dollar, "pilots = 1", "after = '1s'")
+		run := w.Start(world.Job{Tasks: 5, Takes: 4 * time.Minute})
+		run.AwaitStarts(2)
+		w.Sleep(10 * time.Second)
+
+		update(w, run, control.Update{Drop: []string{"sky"}})
+		run.Succeeds()
+		w.Require(run.StartsSince(sky, 0) == 1 && run.Starts() == 5, "%d starts, %d at the cloud", run.Starts(), run.StartsSince(sky, 0))
+	})
+}
+
+func TestDropFailedCloud(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		w.Host("solo", 1)
+		w.Cloud("sky", iaas.Cent)
+		run := w.Start(world.Job{Tasks: 2, Takes: time.Minute})
+		run.AwaitStarts(1)
+		w.Sleep(10 * time.Second)
+
+		update(w, run, control.Update{Drop: []string{"sky"}})
+		run.Succeeds()
+	})
+}

@@ -46,6 +46,7 @@ type ManagedSite struct {
 	Name string
 	Terms
 	Reached    bool  // one of the site's managers is connected, so it can be sent a new appointment
+	Dropped    bool  // see [wire.Appointment]
 	Idle       bool  // the site has pilots without workers of the job
 	MaxWorkers int   // the site's limit on the workers of one job; 0 means none
 	Until      int64 // when the site's lease ends, as in [wire.SiteLimit]

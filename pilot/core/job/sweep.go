@@ -43,6 +43,9 @@ func newSweep(now mono.Instant, p *Primary) (*Sweep, error) {
 	s := &Sweep{p: p, tasks: tasks, unsearched: make(map[string][]uint32)}
 	if a := p.spec.appointment; a != nil {
 		s.steered = a.Revision > 0
+		if a.Dropped {
+			p.ranks.resize(0)
+		}
 	}
 	if s.p.IsManager() || p.spec.Epoch > 1 {
 		tasks.Takeover.Begin(now)

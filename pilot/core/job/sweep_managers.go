@@ -53,8 +53,15 @@ func (s *Sweep) Assigned(partition []wire.Range) wire.TaskSet {
 func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointment {
 	spec := s.p.spec
 	var names []string
-	for _, site := range sites {
+	sites = slices.Clone(sites)
+	for i, site := range sites {
 		names = append(names, site.Name)
+		if site.Dropped { // like a site that cannot be reached, it keeps only the tasks that it has
+			sites[i].Reached = false
+			sites[i].Idle = false
+			sites[i].Queue = false
+			sites[i].Submits = false
+		}
 	}
 
 	workers := make([]int, len(sites))
@@ -100,6 +107,7 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 		// A site without a weight can have withheld tasks, which a new pilot must be able to run. See TestTaskStartsOnNewPilot.
 		mayStartWork := weights[i] > 0 || (sites[i].Idle && len(partition) > 0)
 		a.Queue = sites[i].Queue || (working[i] == 0 && mayStartWork)
+		a.Dropped = sites[i].Dropped
 		a.Tasks = uint32(spec.Sweep.Tasks)
 		a.Partition = wire.TaskSetOf(partition)
 		a.Assigned = s.Assigned(partition)

@@ -30,6 +30,21 @@ func (s *Sweep) Limit(now mono.Instant, workers int, fx *Effects) {
 	p.replan(now)
 }
 
+// RetireAt makes all workers at a site exit after their current tasks.
+func (s *Sweep) RetireAt(now mono.Instant, site string, fx *Effects) {
+	p := s.p
+	if !p.state.active() {
+		return
+	}
+	s.steered = true
+	for _, m := range p.Pilots.sorted {
+		if m.site == site {
+			s.retire(now, m, len(m.live), fx)
+		}
+	}
+	p.replan(now)
+}
+
 // retire makes up to n workers of a pilot exit after their current tasks, and reopens their ranks.
 func (s *Sweep) retire(now mono.Instant, m *member, n int, fx *Effects) {
 	p := s.p

@@ -9,8 +9,11 @@ import (
 
 // Updated returns the line about a change of a run.
 func Updated(d record.RunUpdated) string {
-	if d.Change == record.ChangeAddSite {
+	switch d.Change {
+	case record.ChangeAddSite:
 		return "added site " + d.Site
+	case record.ChangeDropSite:
+		return "dropped site " + d.Site + "; it finishes its running tasks, and starts no others"
 	}
 	return fmt.Sprintf("now running at most %d %s at once", d.Count, format.Plural(d.Count, "task"))
 }
