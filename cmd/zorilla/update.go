@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -27,6 +29,7 @@ details, run "zorilla help steering".
 Examples:
    zorilla update zorilla-last -j 8
    zorilla update zorilla-last --add-site das --drop-site lab
+   zorilla update zorilla-last --set das.pilots=32
 
 Exit status: 0 if the run has changed; 2 for a mistake in the command, or a change that the run
 cannot follow, in which case nothing has changed; 3 if the run has no launcher, or a login has failed.`
@@ -42,7 +45,7 @@ func updateCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.StringSliceFlag{Name: "add-site", Usage: "also use `SITE`: its name, an SSH host or a URL"},
 			&cli.StringSliceFlag{Name: "drop-site", Usage: "let the site `NAME` finish its tasks, and clean it up"},
 			&cli.StringFlag{Name: "sites", Usage: "read the added sites from `FILE`", DefaultText: "your own"},
-			ungrouped(setFlag()),
+			&cli.StringSliceFlag{Name: "set", Usage: "change `SITE.pilots=N`, or set any key of an added site"},
 		},
 		Action: func(ctx context.Context, c *cli.Command) error { return update(ctx, c, stdout, stderr) },
 	}
@@ -128,16 +131,47 @@ func updateOf(c *cli.Command) (u control.Update, err error) {
 	}
 
 	u.Drop = c.StringSlice("drop-site")
-	m := workload.Machines{Sites: c.StringSlice("add-site"), SitesFile: c.String("sites"), Set: c.StringSlice("set")}
+	m := workload.Machines{Sites: c.StringSlice("add-site"), SitesFile: c.String("sites")}
+	choose := func() ([]*sites.Site, error) { return frontend.ChooseSites(configOf(workload.Request{Machines: m})) }
+	if len(m.Sites) > 0 {
+		if u.Add, err = choose(); err != nil {
+			return u, err
+		}
+	}
+	if u.Pilots, m.Set, err = splitSettings(c, sites.Names(u.Add)); err != nil {
+		return u, err
+	}
+
 	switch {
 	case len(m.Sites) > 0:
-		u.Add, err = frontend.ChooseSites(configOf(workload.Request{Machines: m}))
-	case len(m.Set) > 0 || c.IsSet("sites"):
-		err = usage(c.FullName(), "--set and --sites apply only to the sites of --add-site")
+		u.Add, err = choose()
+	case len(m.Set) > 0:
+		err = usage(c.FullName(), "--set %s: only SITE.pilots can change at a site that the run has", m.Set[0])
+	case c.IsSet("sites"):
+		err = usage(c.FullName(), "--sites applies only to --add-site")
 	case u.Jobs == nil && !u.ChangesSites():
-		err = usage(c.FullName(), "nothing to change: add -j, --add-site or --drop-site")
+		err = usage(c.FullName(), "nothing to change: add -j, --add-site, --drop-site or --set")
 	}
 	return u, err
+}
+
+// splitSettings divides the values of --set into the numbers of pilots for sites other than the added ones, and the rest.
+func splitSettings(c *cli.Command, added []string) (pilots map[string]int, rest []string, err error) {
+	pilots = make(map[string]int)
+	for _, setting := range c.StringSlice("set") {
+		key, value, _ := strings.Cut(setting, "=")
+		site, isPilots := strings.CutSuffix(key, ".pilots")
+		if !isPilots || slices.Contains(added, site) {
+			rest = append(rest, setting)
+			continue
+		}
+
+		pilots[site], err = strconv.Atoi(value)
+		if err != nil {
+			return nil, nil, usage(c.FullName(), "--set %s: the value must be a number", setting)
+		}
+	}
+	return pilots, rest, nil
 }
 
 // sendUpdate sends an update to the launcher of a run. It waits a while for one that is starting.

@@ -15,13 +15,14 @@ import (
 type Update struct {
 	Jobs *int `json:"jobs,omitempty"` // the number of tasks that may run at once; 0 removes the limit
 
-	Drop    []string      `json:"drop,omitempty"` // names of sites
-	Add     []*sites.Site `json:"-"`
-	Version string        `json:"version,omitempty"` // of the program that has read Add; if it is set, the launcher must have the same
+	Pilots  map[string]int `json:"pilots,omitempty"` // the new number of pilots, by site
+	Drop    []string       `json:"drop,omitempty"`   // names of sites
+	Add     []*sites.Site  `json:"-"`
+	Version string         `json:"version,omitempty"` // of the program that has read Add; if it is set, the launcher must have the same
 }
 
 // ChangesSites reports whether the update concerns the sites.
-func (u *Update) ChangesSites() bool { return len(u.Add)+len(u.Drop) > 0 }
+func (u *Update) ChangesSites() bool { return len(u.Add)+len(u.Drop)+len(u.Pilots) > 0 }
 
 // An updateRequest is an [Update] in the form that is sent.
 type updateRequest struct {

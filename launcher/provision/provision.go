@@ -54,6 +54,7 @@ type Provisioner struct {
 	deploys sync.WaitGroup // goroutines that create remote resources
 	expects atomic.Bool    // see [Provisioner.ExpectResults]
 
+	counts     sync.Map    // the last argument of [Provisioner.SetPilots], by site
 	dropped    sync.Map    // the names of the dropped sites, as keys
 	unsendable sync.Map    // has a [resultsPlace] as each key; see [Provisioner.MayDownload]
 	discards   atomic.Bool // see [Provisioner.Discard]
@@ -128,7 +129,9 @@ func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 	for _, r := range p.requests {
 		all = append(all, r.Site)
 	}
-	all = append(all, list...)
+	for _, site := range list {
+		all = append(all, p.withCount(site))
+	}
 	requests := Requests(all, p.cfg.Needs)
 
 	var added []*pendingSite

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -17,7 +18,7 @@ import (
 )
 
 // A queueChoice chooses the queue, the size and the wall time of a site's pilots, from the scheduler's description of
-// its queues. It does not change, and has no side effects.
+// its queues. It has no side effects.
 type queueChoice struct {
 	request   *sites.PilotRequest // the site's pilots before they are fitted to the nodes
 	info      gat.QueueInfo
@@ -25,6 +26,8 @@ type queueChoice struct {
 
 	chosen gat.QueueState   // the queue that pilots go to, or the first of several; zero if it is unknown
 	longer []gat.QueueState // queues that allow more wall time than the default queue; see [longerQueues]
+
+	updated atomic.Pointer[sites.Site] // the site with the number of pilots that the user has set since; nil if there is none
 }
 
 // newQueueChoice returns the choice for a session whose first job has the given needs. For waitsForWork, see
@@ -57,8 +60,9 @@ func (c *queueChoice) fit(needs sites.Needs, waitsForWork bool, shape pilotShape
 	if !c.maySplit(needs) {
 		shape.mostWorkers = 0
 	}
-	job := sizing{Needs: needs, pilotShape: shape, node: bestNode(c.request.Site, needs, queues)}
-	wanted := sizePilots(c.request.Site, job)
+	site := cmp.Or(c.updated.Load(), c.request.Site)
+	job := sizing{Needs: needs, pilotShape: shape, node: bestNode(site, needs, queues)}
+	wanted := sizePilots(site, job)
 
 	// A parallel job needs all its workers, and a scheduler may run more of them than it has cores.
 	severalQueues := strings.Contains(c.requestedQueues(), ",")
@@ -66,7 +70,7 @@ func (c *queueChoice) fit(needs sites.Needs, waitsForWork bool, shape pilotShape
 	if anyCount && !severalQueues {
 		job.queues = append(longerQueues(c.info, c.resources), c.chosen)
 	}
-	fitted = sizePilots(c.request.Site, job)
+	fitted = sizePilots(site, job)
 	return fitted, fitted.Count() < wanted.Count()
 }
 

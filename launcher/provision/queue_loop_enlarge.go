@@ -32,7 +32,7 @@ func (l *queueLoop) adapts() bool {
 	d := l.d
 	hasSessionSize := d.waitsForWork() && !l.isEnlarged()
 	countIsFixed := d.config.Pilots > 0 || hasSessionSize || d.config.Shape == gat.Multi
-	return d.traits.Shell && !countIsFixed
+	return d.traits.Shell && !countIsFixed && l.count.Pilots == 0
 }
 
 // maySplit reports whether the site's pilots may have room for fewer workers than a node does.

@@ -4,7 +4,8 @@ package record
 type RunUpdated struct {
 	Change Change `json:"change"`          // what has changed
 	Site   string `json:"site,omitempty"`  // the site that the change concerns
-	Count  int    `json:"count,omitempty"` // the new number of tasks that may run at once
+	Count  int    `json:"count,omitempty"` // the new number of tasks that may run at once, or of the site's pilots
+	Cores  int    `json:"cores,omitempty"` // the cores of each of those pilots, if zorilla has chosen them
 }
 
 // EventType implements [EventData].
@@ -18,4 +19,5 @@ const (
 	ChangeJobs     Change = "jobs"
 	ChangeAddSite  Change = "add_site"
 	ChangeDropSite Change = "drop_site"
+	ChangePilots   Change = "pilots"
 )

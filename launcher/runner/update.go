@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -119,6 +120,14 @@ func (r *Runner) checkUpdate(j *jobRun, u control.Update) (changes []record.RunU
 			return nil, gat.AtSite(name, err)
 		}
 		changes = append(changes, record.RunUpdated{Change: record.ChangeDropSite, Site: name})
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(u.Pilots)) {
+		change, err := r.checkPilots(j, name, u)
+		if err != nil {
+			return nil, gat.AtSite(name, err)
+		}
+		changes = append(changes, change)
 	}
 
 	switch {

@@ -8,13 +8,18 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // changeSite applies a change of one of the session's sites.
 func (r *Runner) changeSite(c record.RunUpdated) {
-	r.session.DropSite(c.Site)
+	if c.Change == record.ChangeDropSite {
+		r.session.DropSite(c.Site)
+	} else {
+		r.session.SetPilots(c.Site, provision.PilotCount{Pilots: c.Count, Cores: c.Cores})
+	}
 }
 
 // findSite returns the site with the given name, unless it is unknown or dropped.
@@ -60,4 +65,27 @@ func (r *Runner) checkDropped(name string, u control.Update) error {
 		}
 	}
 	return nil
+}
+
+// checkPilots returns the change that gives a site the number of pilots in u. The job is nil for an update of the session.
+func (r *Runner) checkPilots(j *jobRun, name string, u control.Update) (change record.RunUpdated, err error) {
+	if _, err := r.findSite(name); err != nil {
+		return change, err
+	}
+
+	pilots := u.Pilots[name]
+	site := r.session.Site(name)
+	switch {
+	case pilots < 1 || pilots > sites.MaxPilots:
+		return change, fmt.Errorf("the number of pilots must be from 1 to %d", sites.MaxPilots)
+	case slices.Contains(u.Drop, name):
+		return change, errors.New("a site that is dropped gets no pilots")
+	case j != nil && j.job.Sweep == nil:
+		return change, errors.New("the run is not a sweep, so its pilots follow from its workers")
+	case site == nil:
+		return change, hint.Errorf(errors.New("the login has not ended"), "repeat the command in a moment")
+	}
+
+	count, err := site.Count(pilots)
+	return record.RunUpdated{Change: record.ChangePilots, Site: name, Count: count.Pilots, Cores: count.Cores}, err
 }

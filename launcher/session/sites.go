@@ -69,6 +69,9 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 // DropSite calls [provision.Provisioner.Drop].
 func (s *Session) DropSite(name string) { s.provisioner.Drop(name) }
 
+// SetPilots calls [provision.Provisioner.SetPilots].
+func (s *Session) SetPilots(name string, c provision.PilotCount) { s.provisioner.SetPilots(name, c) }
+
 // IsDropped reports whether [Session.DropSite] was called for a site.
 func (s *Session) IsDropped(name string) bool { return s.provisioner.IsDropped(name) }
 

@@ -35,6 +35,17 @@ func DropSite(n *Node, now mono.Instant, site string) {
 	n.settle(now)
 }
 
+// Reappoint passes the present limits of the sites to the managers of all sweeps of the launcher n.
+func Reappoint(n *Node, now mono.Instant) {
+	for _, p := range n.jobs.primaries {
+		if p.Sweep() != nil {
+			p.appointer.revise(now)
+		}
+	}
+	n.jobs.tickSoon(now)
+	n.settle(now)
+}
+
 func (js *jobs) isDropped(site string) bool { return slices.Contains(js.dropped, site) }
 
 // revise schedules appointments with a new revision.

@@ -300,3 +300,39 @@ func TestDropFailedCloud(t *testing.T) {
 		run.Succeeds()
 	})
 }
+
+func TestMorePilots(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		das := w.Cluster("das", 4, "pilots = 1")
+		das.Delay(20 * time.Second)
+		run := w.Start(world.Job{Tasks: 10, Takes: 2 * time.Minute})
+		run.AwaitReady(das)
+		run.AwaitStarts(1)
+		w.Sleep(10 * time.Second)
+
+		update(w, run, control.Update{Pilots: map[string]int{"das": 3}})
+		then(run, 4*time.Minute)
+		w.Require(run.MostAtOnce(0) == 3, "%d tasks have run at once, want 3", run.MostAtOnce(0))
+		run.Succeeds()
+		w.Require(run.MostAtOnce(0) == 3 && run.Starts() == 10, "%d starts, up to %d at once", run.Starts(), run.MostAtOnce(0))
+	})
+}
+
+// Surplus pilots finish their tasks, and are not replaced.
+func TestFewerPilots(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		das := w.Cluster("das", 3)
+		run := w.Start(world.Job{Tasks: 12, Takes: 2 * time.Minute})
+		run.AwaitReady(das)
+		run.AwaitStarts(6)
+		w.Sleep(20 * time.Second)
+
+		update(w, run, control.Update{Pilots: map[string]int{"das": 1}})
+		changed := w.Elapsed()
+		then(run, 5*time.Minute)
+		_, active := das.Jobs()
+		w.Require(active == 1, "%d batch jobs are active, want 1", active)
+		run.Succeeds()
+		w.Require(run.MostAtOnce(changed) == 1 && run.Starts() == 12, "%d starts, up to %d at once", run.Starts(), run.MostAtOnce(changed))
+	})
+}

@@ -12,6 +12,8 @@ func Updated(d record.RunUpdated) string {
 	switch d.Change {
 	case record.ChangeAddSite:
 		return "added site " + d.Site
+	case record.ChangePilots:
+		return fmt.Sprintf("site %s now gets up to %d %s", d.Site, d.Count, format.Plural(d.Count, "pilot"))
 	case record.ChangeDropSite:
 		return "dropped site " + d.Site + "; it finishes its running tasks, and starts no others"
 	}

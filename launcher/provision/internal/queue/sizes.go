@@ -364,8 +364,15 @@ func (j *job) spare() {
 // start together, or get more cores than they have asked for. It begins with those that have connected last, which are
 // the least likely to have work. See TestSurplusPilotsAreSpared.
 func (s *Sizes) spareSurplus() {
+	if s.terms.Cores > 0 {
+		s.Shrink()
+	}
+}
+
+// Shrink spares the surplus pilots now, also if their number is fixed.
+func (s *Sizes) Shrink() {
 	surplus := -s.missing()
-	if s.terms.Cores == 0 || surplus <= 0 {
+	if surplus <= 0 {
 		return
 	}
 

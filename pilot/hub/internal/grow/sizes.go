@@ -249,7 +249,7 @@ func (g *Growth) submissionOfSize(now mono.Instant, missing int, small bool) gro
 // Surplus returns the jobs of the connected pilots that should get no further tasks, and leave. The other pilots have room
 // for all the workers that the site may run. Those that have connected last are the least likely to have work.
 func (g *Growth) Surplus(v View) (jobs []string) {
-	if !v.Manages || g.Order.Sizes.Cores == 0 {
+	if !v.Manages {
 		return nil
 	}
 
@@ -262,6 +262,9 @@ func (g *Growth) Surplus(v View) (jobs []string) {
 	slices.SortStableFunc(connected, func(a, b *growJob) int { return cmp.Compare(a.joinedAt, b.joinedAt) })
 
 	surplus := g.running(v) - g.wanted(v)
+	if g.Order.Sizes.Cores == 0 { // the number of pilots is fixed, so only the launcher spares some
+		surplus = 0
+	}
 	for _, j := range slices.Backward(connected) {
 		if workers := g.workersOf(j); !j.spared && workers <= surplus {
 			j.spared = true
