@@ -600,6 +600,11 @@ func (l *Launch) RerunWith(edit func(*workload.Earlier)) {
 	l.w.locked(func() {
 		l.atOnce = l.job.AtOnce
 		l.dropped = nil
+		for _, s := range l.w.sites {
+			if s.queue != nil {
+				s.queue.pilots = 0
+			}
+		}
 		l.isSelective = r.Spec.Earlier.Selector != nil
 		l.session = nil
 		if l.stoppedAt.After(l.rerunAt) {

@@ -78,6 +78,9 @@ func (s Scenario) build(w *World) map[SiteKind]*Site {
 			go site.Occupy(s.Busy)
 		}
 	}
+	if s.Spare != "" {
+		sites[s.Spare] = s.Spare.add(w, s.Cap).Spare()
+	}
 	return sites
 }
 
@@ -209,6 +212,8 @@ func (u *user) act(e Event) {
 		w.GC()
 	case TasksCancelled:
 		run.Cancel(e.cancelRequest(u.Job)) //nolint:errcheck // a fault may keep the launcher from answering
+	case LimitChanged, SiteAdded, SiteDropped, PilotsChanged:
+		run.Update(u.updateOf(e)) //nolint:errcheck // the run may refuse, or a fault may keep its launcher from answering
 	case LaptopSleeps:
 		if e.Late > 0 {
 			go w.Laptop.Disconnect(e.For + e.Late)
@@ -329,7 +334,8 @@ func (u *user) accepts(status int) (ok bool) {
 
 	u.w.locked(func() {
 		sky := u.sites[Cloud]
-		needsInstances := len(u.sites) == 1 && sky != nil && sky.cloud.mayLackInstances()
+		mayHaveOnlyCloud := len(u.Sites) == 1 || len(u.run.dropped) > 0
+		needsInstances := mayHaveOnlyCloud && sky != nil && sky.cloud.mayLackInstances()
 
 		// Results that cannot be written remain at their site.
 		diskHasFailed := !u.w.history.diskFailed.Before(u.run.launcher.started)

@@ -1,6 +1,8 @@
 package world
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -185,7 +187,7 @@ func (s *Site) cannotStoreResults() bool {
 // noteSize records how many pilots the launcher keeps at a cluster. A hub need not submit more. The caller holds w.mu.
 func (s *Site) noteSize() {
 	if s.queue != nil && !s.noLauncher.holds() {
-		s.queue.size = max(1, s.queue.active())
+		s.queue.size = max(1, min(s.queue.active(), cmp.Or(s.queue.pilots, math.MaxInt)))
 	}
 }
 

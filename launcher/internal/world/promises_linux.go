@@ -46,6 +46,8 @@ const (
 	// Cancelled: a cancelled task does not run after the command has answered, except at a site that the answer has named.
 	// One that has finished anyway counts as done, and its result is protected like any other.
 	Cancelled Promise = "cancelled"
+	// Dropped: no program starts at a dropped site after the command has answered, unless the answer has named that site.
+	Dropped Promise = "dropped"
 	// Expectation is whatever the scenario itself requires.
 	Expectation Promise = "expectation"
 )
@@ -95,6 +97,7 @@ type history struct {
 	attempts  []*attempt
 	safeSteps map[string]int // by unit, the newest checkpoint that the laptop or a hub has had
 	setbacks  []setback
+	drops     []drop
 
 	away      periods     // when no launcher was running, awake and online
 	departure []time.Time // each time at which the launcher has left a site, or all sites
@@ -547,5 +550,6 @@ func (w *World) checkAtEnd() {
 		c.awaitEnd()
 	}
 	w.checkCancelled()
+	w.checkDropped()
 	w.checkKept("at the end of the scenario")
 }

@@ -59,6 +59,8 @@ type queue struct {
 	busy      int           // the number of faults that keep jobs waiting
 	size      int           // the number of active jobs when a launcher was last connected
 
+	pilots int // the number of pilots that the user has set while the run was running, or 0
+
 	revoked  int // the number of jobs that an administrator has cancelled
 	refusing int // the number of faults that make submissions fail
 

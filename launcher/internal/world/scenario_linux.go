@@ -13,6 +13,7 @@ import (
 type Scenario struct {
 	Seed    uint64
 	Sites   []SiteKind
+	Spare   SiteKind      // a further site that the user may add; empty if there is none
 	Joined  bool          // the sites reach each other
 	Slow    Slowness      // of all sites but the cloud
 	Busy    time.Duration // for how long the clusters start no job at first
@@ -104,6 +105,12 @@ const (
 	Interrupted    EventKind = "the user presses Ctrl-C"
 	PlainGC        EventKind = "the user runs gc"
 	TasksCancelled EventKind = "the user cancels tasks" // see [Scenario.WithCancels]
+
+	// See [Scenario.WithUpdates].
+	LimitChanged  EventKind = "the user changes -j"
+	SiteAdded     EventKind = "the user adds the spare site"
+	SiteDropped   EventKind = "the user drops a site"
+	PilotsChanged EventKind = "the user changes the pilots of a site"
 )
 
 // The choices of events for [Generate].
@@ -144,6 +151,8 @@ func (s Scenario) Applies(p Promise) bool {
 		return s.Start == AtStatement || s.Start == AtRented
 	case Cancelled:
 		return s.Has(TasksCancelled)
+	case Dropped:
+		return s.Has(SiteDropped)
 	case Cap, Idle:
 		return slices.Contains(s.Sites, Cloud)
 	}
@@ -153,6 +162,9 @@ func (s Scenario) Applies(p Promise) bool {
 func (s Scenario) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: at %v, zorilla run %s", s.Seed, s.Sites, s.Job)
+	if s.Spare != "" {
+		fmt.Fprintf(&b, ", with the spare site %s", s.Spare)
+	}
 	if s.Session {
 		b.WriteString(", in a session")
 	}
@@ -163,7 +175,7 @@ func (s Scenario) String() string {
 		fmt.Fprintf(&b, "\n  fault after %v: %s (site %s, choice %d, for %v)", e.After, e.Kind, e.Site, e.Which, e.For)
 	}
 	for _, e := range s.Actions {
-		fmt.Fprintf(&b, "\n  action after %v: %s (choice %d, for %v, network %v later)", e.After, e.Kind, e.Which, e.For, e.Late)
+		fmt.Fprintf(&b, "\n  action after %v: %s (site %s, choice %d, for %v, network %v later)", e.After, e.Kind, e.Site, e.Which, e.For, e.Late)
 	}
 	return b.String()
 }

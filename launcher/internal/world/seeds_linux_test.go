@@ -14,7 +14,7 @@ import (
 // promises lists the promises that a generated set must put to the test.
 var promises = []world.Promise{
 	world.Kept, world.Results, world.Inputs, world.Restarts, world.Checkpoints,
-	world.Continues, world.Completes, world.Clean, world.Cap, world.Idle, world.Cancelled,
+	world.Continues, world.Completes, world.Clean, world.Cap, world.Idle, world.Cancelled, world.Dropped,
 }
 
 // A tally counts the tested promises of a set of scenarios. It is safe for concurrent use.
@@ -100,12 +100,12 @@ func TestSeeds(t *testing.T) {
 		})
 	}
 
-	t.Run("cancels", func(t *testing.T) {
+	t.Run("steering", func(t *testing.T) {
 		playSet(t, first, last, func(seed uint64) world.Scenario {
 			if seed%3 == 0 {
-				return world.GenerateNight(seed, 40*time.Minute).WithCancels()
+				return world.GenerateNight(seed, 40*time.Minute).WithCancels().WithUpdates()
 			}
-			return world.Generate(seed, world.AllEvents).WithCancels()
+			return world.Generate(seed, world.AllEvents).WithCancels().WithUpdates()
 		})
 	})
 }

@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -12,7 +13,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// This file changes running jobs.
+// This file changes running jobs, and judges the promise [Dropped].
+
+// A drop is the answer that the named site of a session starts no further program.
+type drop struct {
+	site     string
+	session  wire.SessionID
+	answered time.Time
+}
 
 // Spare leaves the site out of the commands that start a run or a session, so that it can be added later.
 func (s *Site) Spare() *Site {
@@ -71,13 +79,22 @@ func (l *Launch) UpdateFollowed(u control.Update, user control.Follower) (contro
 		return reply, err
 	}
 
-	w.settle()
-	if l.Ended() { // the session reports its changes only to running jobs
-		return reply, nil
+	for _, name := range u.Drop {
+		if !slices.Contains(reply.Unaware, name) {
+			w.locked(func() { w.history.drops = append(w.history.drops, drop{name, wire.SessionID(run), time.Now()}) })
+			w.noteProtected(Dropped)
+		}
 	}
-	events := Events[record.RunUpdated](l)
+
+	w.settle()
+	var events []record.RunUpdated
+	_, err = w.state().History(run, func(e record.Event) {
+		if change, ok := e.Data.(record.RunUpdated); ok {
+			events = append(events, change)
+		}
+	})
 	for _, change := range reply.Changes {
-		w.Require(slices.Contains(events, change), "the change %+v has no event", change)
+		w.Require(slices.Contains(events, change), "the change %+v has no event in the record (%v)", change, err)
 	}
 	return reply, nil
 }
@@ -89,7 +106,82 @@ func (l *Launch) noteUpdated(e record.RunUpdated) {
 		l.atOnce = e.Count
 	case record.ChangeDropSite:
 		l.dropped = append(l.dropped, e.Site)
+	case record.ChangePilots:
+		i := slices.IndexFunc(l.w.sites, func(s *Site) bool { return s.Name == e.Site })
+		l.w.sites[i].queue.pilots = e.Count
 	}
+}
+
+// checkDropped checks that no program has started at a site after its drop was confirmed.
+func (w *World) checkDropped() {
+	var late []*attempt
+	w.locked(func() {
+		for _, a := range w.history.attempts {
+			forbids := func(d drop) bool {
+				return d.site == a.site().Name && d.session == a.pilot.session && a.started.After(d.answered)
+			}
+			if slices.ContainsFunc(w.history.drops, forbids) {
+				late = append(late, a)
+			}
+		}
+	})
+	for _, a := range late {
+		w.breach(Dropped, "%s has started at a dropped site", a)
+	}
+}
+
+// WithUpdates returns the scenario of a sweep whose user also changes -j and the sites, often just before another action.
+func (s Scenario) WithUpdates() Scenario {
+	g := generator{rand.New(rand.NewPCG(s.Seed, 3))}
+	for s.Spare == "" || slices.Contains(s.Sites, s.Spare) {
+		s.Spare = pick(g, OneHost, NoHub, ManyHosts, Cluster)
+	}
+
+	s.Actions = slices.Clone(s.Actions)
+	at := 0
+	insert := func(kind EventKind, site SiteKind, isEarly bool) {
+		if skipped := g.IntN(len(s.Actions) - at + 1); !isEarly {
+			at += skipped
+		}
+		if at < len(s.Actions) && g.oneIn(2) {
+			s.Actions[at].After = 0
+		}
+		s.Actions = slices.Insert(s.Actions, at, Event{After: g.anyMoment(s.Job.Takes), Kind: kind, Site: site, Which: g.IntN(1000)})
+		at++
+	}
+
+	present := slices.Clone(s.Sites)
+	for range 1 + g.IntN(3) {
+		at = 0
+		site := pick(g, present...)
+		kind := pick(g, LimitChanged, SiteAdded, SiteDropped, PilotsChanged)
+		if kind == PilotsChanged && !site.hasQueue() {
+			kind = LimitChanged
+		}
+		isEarly := kind == SiteDropped && !g.oneIn(4) // many runs have ended before their last actions
+		if kind == SiteDropped && len(s.Sites) == 1 { // a run keeps its last site
+			insert(SiteAdded, s.Spare, isEarly)
+		}
+		if kind == SiteAdded {
+			site = s.Spare
+			present = append(present, site)
+		}
+		insert(kind, site, isEarly)
+	}
+	return s
+}
+
+// updateOf returns the request of an event that [Scenario.WithUpdates] has added.
+func (u *user) updateOf(e Event) control.Update {
+	switch e.Kind {
+	case SiteAdded:
+		return control.Update{Add: u.sites[e.Site].Entry()}
+	case SiteDropped:
+		return control.Update{Drop: []string{string(e.Site)}}
+	case PilotsChanged:
+		return control.Update{Pilots: map[string]int{string(e.Site): 1 + e.Which%3}}
+	}
+	return control.Update{Jobs: new(e.Which % 4)}
 }
 
 // Leftovers describes the files, processes, batch jobs and instances that the job's session has at a site.
