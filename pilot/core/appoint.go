@@ -279,11 +279,16 @@ func (a *appointer) due(now mono.Instant) bool {
 }
 
 // hurryAfterOverlap schedules new appointments for a sweep in which two sites have the same task. They are sent as soon
-// as the number of tasks allows. See TestShareShrinksAtOnce.
-func (a *appointer) hurryAfterOverlap() {
-	s := a.primary.Sweep()
-	if s != nil && s.Dispatcher().Shares.TakeOverlap() {
+// as the number of tasks allows. See TestShareShrinksAtOnce and TestShareShrinksAfterCancel.
+func (js *jobs) hurryAfterOverlap(p *primary) {
+	a := p.appointer
+	s := p.Sweep()
+	if a == nil || s == nil {
+		return
+	}
+	if s.Dispatcher().Shares.TakeOverlap() {
 		a.next = min(a.next, a.last.Add(time.Duration(s.Tasks())*pausePerRank))
+		js.next = min(js.next, a.next)
 	}
 }
 
@@ -320,7 +325,6 @@ func (js *jobs) appoint(now mono.Instant, p *primary) {
 	}
 	a.watchSites()
 	a.withholdFromSilent(now)
-	a.hurryAfterOverlap()
 	a.reviseAfterReturns(now)
 	if !a.due(now) {
 		return

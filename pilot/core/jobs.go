@@ -356,6 +356,7 @@ func (js *jobs) tickSoon(now mono.Instant) { js.next = min(js.next, now.Add(tick
 // events.
 func (js *jobs) absorbJob(now mono.Instant, p *primary) {
 	js.tickSoon(now)
+	js.hurryAfterOverlap(p)
 	jx := js.out.jobEffects()
 	adverts := jx.Adverts
 	for _, s := range jx.Sandboxed {

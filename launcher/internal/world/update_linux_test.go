@@ -141,6 +141,27 @@ func TestInterruptAfterLowerLimit(t *testing.T) {
 	})
 }
 
+// The worker of a cancelled task gets a task from the other site's share, and the laptop closes at once. That site has
+// learned of it, and does not run the task too.
+func TestShareShrinksAfterCancel(t *testing.T) {
+	for _, task := range []string{"1", "2"} {
+		t.Run(task, func(t *testing.T) {
+			world.Run(t, func(w *world.World) {
+				one := w.Host("one", 1)
+				two := w.Host("two", 1)
+				run := w.Start(world.Job{Tasks: 3, Takes: 2 * time.Minute})
+				run.AwaitReady(one, two)
+				w.Sleep(21 * time.Second)
+
+				_, err := run.Cancel(control.CancelRequest{Selector: []string{task}})
+				w.CloseLaptop(6 * time.Minute)
+				run.Wait()
+				w.Require(err == nil && run.Starts() == 3, "%d starts for 3 tasks (%v)", run.Starts(), err)
+			})
+		})
+	}
+}
+
 func TestAddSite(t *testing.T) {
 	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
 		solo := w.Host("solo", 1)
