@@ -56,7 +56,7 @@ func exceeds(sweep, session sites.Needs) bool {
 
 // Enlarges reports whether the site adds pilots to its session for a job.
 func (s *Site) Enlarges(job sites.Needs) bool {
-	return !s.request.HubOnly && s.cfg.obstacleAt(s.config, job) == noObstacle
+	return !s.request.HubOnly && s.cfg.obstacleAt(s.owner.withCount(s.config), job) == noObstacle
 }
 
 // GrowsOnlyForSweeps reports whether the session's own pilot is up, so that the site's next pilots are all added for sweeps.
@@ -85,7 +85,7 @@ func NeedsAfterTakeOver(size sites.Size, job sites.Needs) sites.Needs {
 func (p *Provisioner) RequestsFor(job sites.Needs) []sites.PilotRequest {
 	requests := slices.Clone(p.Requests())
 	for i, r := range requests {
-		if r.Scheduled && p.cfg.obstacleAt(r.Site, job) == noObstacle {
+		if r.Scheduled && p.cfg.obstacleAt(p.withCount(r.Site), job) == noObstacle {
 			requests[i] = Requests([]*sites.Site{r.Site}, addedNeeds(p.cfg.Needs, job))[0]
 		}
 	}
@@ -114,9 +114,10 @@ func (p *Provisioner) SizeNote(job sites.Needs, allows func(site string) bool) s
 		}
 
 		text := fmt.Sprintf("the sweep gets no more pilots at %s, because ", s.Name())
-		switch p.cfg.obstacleAt(s.config, job) {
+		config := p.withCount(s.config)
+		switch p.cfg.obstacleAt(config, job) {
 		case chosenPilots:
-			return hint.Add(text+fmt.Sprintf("the session has pilots=%d there", s.config.Pilots), "for more, raise that setting and add --new")
+			return hint.Add(text+fmt.Sprintf("the session has pilots=%d there", config.Pilots), "for more, raise that setting and add --new")
 		case chosenWorkers:
 			if job.Workers > p.cfg.Needs.Workers {
 				return hint.Add(text+fmt.Sprintf("the session was started with -n %d", p.cfg.Needs.Workers), "for more, add --new, or omit -n from zorilla up")

@@ -30,6 +30,20 @@ func (p *Provisioner) SetWorkers(n int) {
 	}
 }
 
+// FollowSweeps is like [Provisioner.SetWorkers] for a session that grows. Call it when the demand of a sweep has changed.
+func (p *Provisioner) FollowSweeps() {
+	if !p.cfg.Grows {
+		return
+	}
+	p.Enlarge()
+	for _, s := range p.Sites() {
+		if d, ok := s.driver.(*queueDriver); ok {
+			d.call((*queueLoop).hurryOrder)
+		}
+	}
+	p.deps.Node.Do(func(now mono.Instant, n *core.Node) { core.Reappoint(n, now) })
+}
+
 // A PilotCount replaces the keys "pilots" and "cores" of a site. Zero cores leave that key as it is.
 type PilotCount struct{ Pilots, Cores int }
 

@@ -164,6 +164,8 @@ func (r *Runner) limitWorkers(j *jobRun, workers int) {
 	j.demand.SetWorkers(workers)
 	if r.session.Dedicated() {
 		r.session.SetWorkers(workers)
+	} else {
+		r.session.FollowSweeps()
 	}
 }
 

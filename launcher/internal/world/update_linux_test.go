@@ -357,3 +357,24 @@ func TestFewerPilots(t *testing.T) {
 		w.Require(run.MostAtOnce(changed) == 1 && run.Starts() == 12, "%d starts, up to %d at once", run.Starts(), run.MostAtOnce(changed))
 	})
 }
+
+// A sweep enlarges its session up to its new -j, until the user sets the number of pilots.
+func TestUpdateInGrowingSession(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		das := w.Cluster("das", 4)
+		session, _ := upWithPilot(w, das)
+		sweep := session.Start(world.Job{Tasks: 12, AtOnce: 1, Takes: time.Minute})
+		sweep.AwaitReady(das)
+
+		update(w, sweep, control.Update{Jobs: new(3)})
+		w.CloseLaptop(90 * time.Second)
+		w.Require(sweep.MostAtOnce(0) == 3, "%d tasks have run at once, want 3", sweep.MostAtOnce(0))
+		w.Sleep(45 * time.Second) // just after a wake, the launcher cannot tell what the site knows
+
+		update(w, sweep, control.Update{Pilots: map[string]int{"das": 2}})
+		changed := w.Elapsed()
+		sweep.Succeeds()
+		w.Require(sweep.MostAtOnce(changed) == 2, "%d tasks have run at once, want 2", sweep.MostAtOnce(changed))
+		session.Down()
+	})
+}
