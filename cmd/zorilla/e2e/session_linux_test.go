@@ -191,7 +191,7 @@ func TestSessionInAQueue(t *testing.T) {
 	das := grid.Clusters[0]
 	u := newSessionUser(t, grid.Net, fmt.Sprintf("[site.das]\nurl = %q\nslots = 1\ncores = 1\nstop_before = \"10s\"\n", e2e.QueueURL(das)))
 	const submitted = `cat ~/zorilla/runs/*/ledger.jsonl | grep -c '"op":"planned".*"kind":"job"'`
-	u.run("zorilla up --idle 10s --walltime 1m", `\b1 slot\b`)
+	u.run("zorilla up -n 1 --idle 10s --walltime 1m", `\b1 slot\b`)
 	u.run("zorilla run -q true && zorilla run -q true && "+submitted, "^1\n")
 	u.run("zorilla run -q --walltime 30m true && "+submitted, "^2\n") // the first pilot does not have that much time left
 	u.awaitPs("default: 0 ")
