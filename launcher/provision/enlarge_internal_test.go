@@ -59,3 +59,11 @@ func TestSizeOfAddedPilots(t *testing.T) {
 		}
 	}
 }
+
+func TestTakeOverKeepsChosenSize(t *testing.T) {
+	for chosen, want := range map[int]int{0: 10, 1: 1, 2: 2} {
+		if got := NeedsAfterTakeOver(sites.Size{Workers: chosen}, sweepOf(sites.Resources{})); got.Workers != want {
+			t.Errorf("a session for %d workers is taken over with %d, want %d", chosen, got.Workers, want)
+		}
+	}
+}

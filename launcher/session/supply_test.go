@@ -127,6 +127,20 @@ func TestRestrictedJobsAtCloud(t *testing.T) {
 	}
 }
 
+// Otherwise a sweep would add pilots, or rent instances, at sites where it may not run.
+func TestLoadsOnlyAtAllowedSites(t *testing.T) {
+	t.Parallel()
+	u := newSupply(Pilots{Idle: time.Minute, Grows: true}, func(wire.JobID) {})
+	u.add(plainSource{name: "lab"})
+	u.add(plainSource{name: "das"})
+	u.Demand(wire.JobID{1}, sites.Needs{Workers: 4, MayEnlarge: true}, wire.Requirements{Sites: []string{"lab"}}).Tasks(4)
+	for site, want := range map[string]int{"lab": 1, "das": 0} {
+		if got := u.Loads(site); len(got) != want {
+			t.Errorf("site %s has %d loads, want %d", site, len(got), want)
+		}
+	}
+}
+
 // A cluster was asked for 64 workers, and the site lab has room for 4.
 func TestDefaultLimitIsNoShortage(t *testing.T) {
 	t.Parallel()

@@ -57,6 +57,34 @@ func TestNothingIsRentedUnlessStartSucceeds(t *testing.T) {
 	}
 }
 
+// The question about a site that sweeps may enlarge is that about a site which has the larger size from the start.
+func TestQuestionCoversAddedInstances(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.account.Cap = 0
+		w.site.Cloud.MaxCost = 500 * iaas.Dollar
+		questionAbout := func(instances int, largest budget.Size) (asked string) {
+			w.site.Pilots = instances
+			w.account.Job.Workers = instances
+			w.largest = largest
+			w.config.Ask = func(_ context.Context, _, question string, _ bool) (string, error) {
+				asked = question
+				return "no", nil
+			}
+			if w.start(1) == nil {
+				t.Error("Start succeeded")
+			}
+			must(t, w.finish())
+			return asked
+		}
+
+		small := questionAbout(1, budget.Size{})
+		large := questionAbout(3, budget.Size{})
+		if got := questionAbout(1, budget.Size{Instances: 3, Workers: 3}); got != large || got == small {
+			t.Errorf("got the question %q, want %q", got, large)
+		}
+	})
+}
+
 // The instances stay within the lowest cap even if they run until they expire.
 func TestOrdersFitTheCap(t *testing.T) {
 	const low, high = 10 * iaas.Dollar, 100 * iaas.Dollar

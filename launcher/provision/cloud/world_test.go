@@ -52,6 +52,7 @@ type world struct {
 	account  *Account
 	site     *sites.Site
 	config   gat.SiteConfig
+	largest  budget.Size
 	buildErr error
 	equipErr error
 	pilotErr error
@@ -145,6 +146,7 @@ func pass(d time.Duration) {
 func (w *world) start(workers int) error {
 	w.renter = w.account.NewRenter(Options{
 		Request: new(w.site.Request()),
+		Largest: w.largest,
 		Gat:     w.config,
 		Run:     w.run,
 		Events:  w.events,
