@@ -250,6 +250,7 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		b.Sole = !shared
 	}
 
+	b.AllPlaced = len(sup.demands) > 0 && !slices.ContainsFunc(sup.demands, (*Demand).mayNeedSlots)
 	if b.Asked > 0 {
 		b.Asked += unlimited
 	}

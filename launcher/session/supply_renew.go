@@ -182,6 +182,12 @@ func (d *Demand) waiting() int {
 	return max(0, d.work()-d.count(job.Granted, job.Staging, job.Running))
 }
 
+// mayNeedSlots reports false for a job that is over, and for a sweep in which no task waits.
+func (d *Demand) mayNeedSlots() bool {
+	isPlacedSweep := d.tasks > 0 && d.waiting() == 0 && !d.lacksOwnPilot()
+	return !d.over && !isPlacedSweep
+}
+
 // work returns the number of workers, or tasks in a sweep, that have not ended. It is 0 for a job that is being stopped.
 func (d *Demand) work() int {
 	if d.stopping {

@@ -34,6 +34,16 @@ func TestBurst(t *testing.T) {
 	})
 }
 
+// The cluster's tasks end first, so the instances are told to finish. Then the cluster's idle pilots leave.
+func TestNothingIsRentedForRunningTasks(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Cluster("das", 2)
+		sky := w.Cloud("sky", 200*iaas.Dollar, "after = '10s'")
+		w.Start(world.Job{Tasks: 4, Takes: minute}).Succeeds()
+		w.Require(sky.Rented() == 2, "%d instances were rented for 2 tasks", sky.Rented())
+	})
+}
+
 // The first worker starts within five seconds of the boot of its instance, which takes 30 s.
 func TestFirstWorkerOnInstance(t *testing.T) {
 	runLong(t, func(w *world.World) {

@@ -99,7 +99,8 @@ func (planner *Planner) grow(now time.Time, d Demand) {
 		least = 1
 		after = 0
 	}
-	if want <= 0 || planner.err != nil {
+	wouldBeIdle := d.AllPlaced && !forHub // see TestNothingIsRentedForRunningTasks in package world
+	if want <= 0 || wouldBeIdle || planner.err != nil {
 		return
 	}
 

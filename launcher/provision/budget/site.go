@@ -77,6 +77,10 @@ type Demand struct {
 	// keeps the run from asking for more. Otherwise it is 0. Workers beyond that number are not a shortage.
 	Asked int
 
+	// AllPlaced is set if all jobs are sweeps, and each of their remaining tasks has a worker. Want may then exceed the
+	// room, which omits the instances that finish their last tasks.
+	AllPlaced bool
+
 	// Enlarged replaces the site's own limits, unless it is zero. The spending caps stay the same.
 	Enlarged Size
 
