@@ -268,7 +268,8 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 	}
 
 	done := s.login.expect(ctx, "checking for a scheduler")
-	site, err := s.request.Site.DetectScheduler(ctx, s.login.Site)
+	rules := backendRules(func() []gat.Backend { return s.login.config.Backends })
+	site, err := s.request.Site.WithRules(rules).DetectScheduler(ctx, s.login.Site)
 	done()
 	if err != nil {
 		return err

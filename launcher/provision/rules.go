@@ -23,13 +23,19 @@ type Catalog interface {
 
 // RulesOf returns the rules for sites that are reached with the backends of a catalog.
 func RulesOf(catalog Catalog) sites.Rules {
+	rules := backendRules(catalog.Backends)
+	rules.Serves = func(scheme string) bool { return gat.Serving(catalog.Backends(), scheme) != nil }
+	rules.IsHost = catalog.IsHost
+	rules.Dialect = catalog.AddDialect
+	rules.URL = catalog.CheckURL
+	return rules
+}
+
+// backendRules returns the rules for a site whose URL has been checked.
+func backendRules(backends func() []gat.Backend) sites.Rules {
 	return sites.Rules{
-		Serves:  func(scheme string) bool { return gat.Serving(catalog.Backends(), scheme) != nil },
-		IsHost:  catalog.IsHost,
-		Dialect: catalog.AddDialect,
-		URL:     catalog.CheckURL,
-		Kind:    func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(catalog.Backends(), u.Scheme)) },
-		Site:    func(s *sites.Site) error { return checkQueue(catalog.Backends(), s) },
+		Kind: func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(backends(), u.Scheme)) },
+		Site: func(s *sites.Site) error { return checkQueue(backends(), s) },
 	}
 }
 

@@ -350,7 +350,6 @@ func applySettings(chosen []*Site, settings []*setting) ([]*Site, error) {
 		if err != nil {
 			return nil, err
 		}
-		changed.deferred = deferredSettings{settings: own[site], accepting: accepting}
 		result[i] = changed
 
 		for _, s := range own[site] {
@@ -370,6 +369,14 @@ func applySettings(chosen []*Site, settings []*setting) ([]*Site, error) {
 			return nil, s.ambiguous()
 		}
 	}
+
+	for i, site := range result {
+		for _, s := range own[chosen[i]] {
+			if site.MayHaveScheduler {
+				site.Deferred = append(site.Deferred, DeferredSetting{Text: s.text, Required: accepting[s] == 1})
+			}
+		}
+	}
 	return result, nil
 }
 
@@ -386,17 +393,28 @@ func applyToSite(site *Site, settings []*setting) (*Site, []*setting, error) {
 	return changed, skipped, nil
 }
 
-// deferredSettings are the --set values for a host that may have a scheduler. Which of them apply is known
+// A DeferredSetting is a --set value for a host that may have a scheduler. Whether it applies is known
 // only after the login; see [Site.DetectScheduler].
-type deferredSettings struct {
-	settings  []*setting
-	accepting map[*setting]int // the number of chosen sites that may accept each setting
+type DeferredSetting struct {
+	Text     string
+	Required bool // no other chosen site may accept it
 }
 
 // detected returns the site with the detected URL u and the --set values that it accepts. It returns an error
 // if the site does not accept a value that no other site can accept either.
 func (s *Site) detected(u *url.URL) (*Site, error) {
-	site, skipped, err := s.definition.withURL(u).read(s.deferred.settings)
+	var settings []*setting
+	isRequired := make(map[*setting]bool)
+	for _, deferred := range s.Deferred {
+		parsed, err := parseSetting(deferred.Text)
+		if err != nil {
+			return nil, err
+		}
+		settings = append(settings, parsed)
+		isRequired[parsed] = deferred.Required
+	}
+
+	site, skipped, err := s.definition.withURL(u).read(settings)
 	if err != nil {
 		return nil, err
 	}
@@ -408,7 +426,7 @@ func (s *Site) detected(u *url.URL) (*Site, error) {
 			reason = "the host has " + site.Kind.Queue
 		}
 		err := fmt.Errorf("%s, so %w", reason, setting.notApplicable(site.Name))
-		if s.deferred.accepting[setting] == 1 {
+		if isRequired[setting] {
 			return nil, err
 		}
 		site.Skipped = append(site.Skipped, err.Error())

@@ -1,6 +1,8 @@
 package sites
 
 import (
+	"bytes"
+	"encoding/gob"
 	"errors"
 	"net/url"
 	"os"
@@ -208,6 +210,25 @@ func TestDeferredSettings(t *testing.T) {
 	site, err = two[1].detected(plain)
 	if err != nil || len(site.Skipped) != 1 {
 		t.Errorf("beside a cluster: got %+v, %v", site, err)
+	}
+}
+
+// A site that is added to a run is sent to its launcher, which then detects the scheduler.
+func TestDeferredSettingsInOtherProcess(t *testing.T) {
+	t.Parallel()
+	chosen, err := chooseWith(t, []string{"a.org"}, "queue=long")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b bytes.Buffer
+	received := new(Site)
+	if err := errors.Join(gob.NewEncoder(&b).Encode(chosen[0]), gob.NewDecoder(&b).Decode(received)); err != nil {
+		t.Fatal(err)
+	}
+
+	site, err := received.WithRules(chosen[0].definition.reader.rules).detected(&url.URL{Scheme: "slurm+ssh", Host: "a.org"})
+	if err != nil || site.Queue != "long" || site.Name != "a" {
+		t.Errorf("got %+v, %v", site, err)
 	}
 }
 

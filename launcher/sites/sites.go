@@ -134,8 +134,10 @@ type Site struct {
 	// Skipped has a message for each setting that [Site.DetectScheduler] found not to apply to this site.
 	Skipped []string
 
-	definition *definition
-	deferred   deferredSettings
+	// Deferred has the values of --set while MayHaveScheduler is set.
+	Deferred []DeferredSetting
+
+	definition *definition // nil for a site from another process; see [Site.WithRules]
 }
 
 // Patience returns how long the launcher waits for a node of the site that is silent or slow to start.

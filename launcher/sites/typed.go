@@ -69,6 +69,17 @@ func readTyped(text string, taken []string, rules Rules) (*Site, error) {
 	return site, err
 }
 
+// WithRules returns the site with rules for [Site.DetectScheduler], unless it has some. It loses its own when it is saved or
+// sent to another process.
+func (s *Site) WithRules(rules Rules) *Site {
+	if s.definition != nil {
+		return s
+	}
+	site := *s
+	site.definition = &definition{reader: sitesReader{rules: rules}, base: Site{Name: s.Name}}
+	return &site
+}
+
 // DetectScheduler probes the host of a site for a queueing system (see [Site.MayHaveScheduler]), and returns a copy of the site
 // with the URLs and kind that it found. The argument g must be logged in to the host. If there is a
 // queueing system, g uses it from then on. The error matches [ErrNotApplicable] if a setting turns out to

@@ -176,6 +176,23 @@ func TestAddSite(t *testing.T) {
 	})
 }
 
+// A host that is given by its name is probed for a scheduler, also by the next launcher.
+func TestAddHostByName(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		solo := w.Host("solo", 1)
+		other := w.Host("other", 1).Spare()
+		run := w.Start(world.Job{Tasks: 6, Takes: time.Minute})
+		run.AwaitReady(solo)
+
+		entry := other.Entry()
+		entry[0].MayHaveScheduler = true
+		update(w, run, control.Update{Add: entry})
+		then(run, time.Minute)
+		run.Succeeds()
+		w.Require(run.StartsSince(other, 0) > 0, "no task has run at the added site")
+	})
+}
+
 // The default lease of a host is longer than that of a run in a cloud.
 func TestAddHostToCloud(t *testing.T) {
 	world.Run(t, func(w *world.World) {
