@@ -132,7 +132,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 	for _, site := range list {
 		all = append(all, p.withCount(site))
 	}
-	requests := Requests(all, p.cfg.Needs)
+	requests := Requests(all, p.needsOfNewSite())
 
 	var added []*pendingSite
 	for number := len(p.requests); number < len(all); number++ {
@@ -224,7 +224,7 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 
 	added := p.deps.Observer.Expect()
 	return func() {
-		err := detect(p.work, p.cfg.Needs)
+		err := detect(p.work, p.needsOfNewSite())
 		s := p.publish(pending)
 		added()
 		s.run(s.work, err)

@@ -30,6 +30,15 @@ func (p *Provisioner) SetWorkers(n int) {
 	}
 }
 
+// needsOfNewSite returns the job for which an added site is sized. The user may have raised its number of workers.
+func (p *Provisioner) needsOfNewSite() sites.Needs {
+	needs := p.cfg.Needs
+	if resized := p.resized.Load(); resized != nil {
+		needs.Workers = max(needs.Workers, resized.Workers)
+	}
+	return needs
+}
+
 // FollowSweeps is like [Provisioner.SetWorkers] for a session that grows. Call it when the demand of a sweep has changed.
 func (p *Provisioner) FollowSweeps() {
 	if !p.cfg.Grows {

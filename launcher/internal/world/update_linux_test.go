@@ -176,6 +176,20 @@ func TestAddSite(t *testing.T) {
 	})
 }
 
+func TestAddSiteAfterHigherLimit(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		solo := w.Host("solo", 1)
+		das := w.Cluster("das", 3).Spare()
+		run := w.Start(world.Job{Tasks: 5, AtOnce: 1, Takes: time.Minute})
+		run.AwaitReady(solo)
+
+		update(w, run, control.Update{Jobs: new(4)})
+		update(w, run, control.Update{Add: das.Entry()})
+		run.Succeeds()
+		w.Require(run.MostAtOnce(0) == 4, "%d tasks have run at once, want 4", run.MostAtOnce(0))
+	})
+}
+
 // A host that is given by its name is probed for a scheduler, also by the next launcher.
 func TestAddHostByName(t *testing.T) {
 	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
