@@ -17,6 +17,10 @@ func (j *Job) CheckAddedSite(site *sites.Site, present []*sites.Site, isRemote f
 	isFirst := func(has func(*sites.Site) bool) bool { return has(site) && !slices.ContainsFunc(present, has) }
 	keepsData := func(s *sites.Site) bool { return s.DataStaysAtSite }
 	addsNoPackages := func(s *sites.Site) bool { return len(s.With) == 0 }
+	hasSamePackages := func(s *sites.Site) bool {
+		isComparable := addsNoPackages(s) && (isRemote(s) || !isRemote(site))
+		return isComparable && slices.Equal(j.Packages.UsedAt(s.Name), j.Packages.UsedAt(site.Name))
+	}
 	lacksVariable := func(name string) bool { return !loginenv.SetupNames(site.Setup, name) }
 
 	switch {
@@ -32,8 +36,10 @@ func (j *Job) CheckAddedSite(site *sites.Site, present []*sites.Site, isRemote f
 		return errors.New(`the run writes its results to a site, and one of the sites has keep_data = "here"`)
 	case site.Sandbox && !j.Untrusted:
 		return errors.New("the site requires a sandbox, and the run is not prepared for one")
-	case !addsNoPackages(site), isFirst(addsNoPackages):
+	case !addsNoPackages(site):
 		return errors.New(`the run has not chosen its packages for the site's value of the key "with"`)
+	case !slices.ContainsFunc(present, hasSamePackages):
+		return errors.New("the run has chosen its packages only for the sites that it has started with")
 	case site.Kind.Containers && j.Packages.Image() != nil:
 		return errors.New("the site's pilots are containers, which cannot start the run's image")
 	}

@@ -1,14 +1,16 @@
 package workload_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 func TestCheckAddedSite(t *testing.T) {
-	isRemote := func(s *sites.Site) bool { return s.Name != "local" }
+	isRemote := func(s *sites.Site) bool { return !strings.HasPrefix(s.Name, "local") }
 	for _, test := range []struct {
 		name    string
 		edit    func(j *workload.Job, present, added *sites.Site)
@@ -28,6 +30,12 @@ func TestCheckAddedSite(t *testing.T) {
 		{"sandbox", func(_ *workload.Job, _, added *sites.Site) { added.Sandbox = true }, true},
 		{"own packages", func(_ *workload.Job, _, added *sites.Site) { added.With = []string{"gsl"} }, true},
 		{"no layer for other sites", func(_ *workload.Job, present, _ *sites.Site) { present.With = []string{"gsl"} }, true},
+		{"packages for all sites", func(j *workload.Job, _, _ *sites.Site) { j.Packages = software.List{{Except: true}} }, false},
+		{"packages in place", func(j *workload.Job, present, added *sites.Site) {
+			j.Packages = software.List{{Sites: []string{"local"}}}
+			present.Name = "local"
+			added.Name = "local-too"
+		}, true},
 		{"variable not in setup", func(j *workload.Job, _, _ *sites.Site) { j.SetupVariables = []string{"DATA"} }, true},
 		{"variable in setup", func(j *workload.Job, _, added *sites.Site) {
 			j.SetupVariables = []string{"DATA"}
