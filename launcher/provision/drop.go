@@ -36,6 +36,13 @@ func (p *Provisioner) IsDropped(name string) bool {
 	return isDropped
 }
 
+// HasFailedUnused reports whether the site has failed before it got a pilot, so that another entry can take its place. That
+// excludes a cloud, which may have spent a part of its cap, and a public hub, which other sites may expect.
+func (s *Site) HasFailedUnused() bool {
+	isReplaceable := !s.Paid() && s.request.PublicPort == 0
+	return isReplaceable && s.Failure() != nil && !s.login.mayHaveWork.Load()
+}
+
 func (s *Site) isDropped() bool { return s.owner.IsDropped(s.Name()) }
 
 // beginDrop stops the site's supply of pilots, and winds the site down in the background. Only the first call has an effect.

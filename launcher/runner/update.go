@@ -53,9 +53,15 @@ func (r *Runner) applyUpdate(ctx context.Context, run string, u control.Update, 
 	if err != nil {
 		return nil, err
 	}
+	replaced := r.renameRetried(u.Add)
 	changes, err := r.checkUpdate(j, u)
 	if err != nil {
 		return nil, control.BadRequest(err)
+	}
+	for _, drop := range replaced {
+		if !slices.Contains(changes, drop) {
+			changes = append(changes, drop)
+		}
 	}
 
 	// The other changes may rely on the new sites, so they are made only if the logins succeed.

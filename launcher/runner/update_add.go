@@ -83,6 +83,26 @@ func (r *Runner) longestLease() time.Duration {
 	return time.Duration(r.dir.Ledger.Header().Lease * float64(time.Second)).Round(time.Millisecond)
 }
 
+// renameRetried gives a free name to each site in list that the session has failed to use. It returns the changes that drop
+// the failed entries, so that a later launcher does not use one site twice.
+func (r *Runner) renameRetried(list []*sites.Site) (drops []record.RunUpdated) {
+	for _, site := range list {
+		name := site.Name
+		for n := 2; r.hasFailedUnused(site.Name); n++ {
+			if !r.session.IsDropped(site.Name) {
+				drops = append(drops, record.RunUpdated{Change: record.ChangeDropSite, Site: site.Name})
+			}
+			site.Name = sites.Numbered(name, n)
+		}
+	}
+	return drops
+}
+
+func (r *Runner) hasFailedUnused(name string) bool {
+	site := r.session.Site(name)
+	return site != nil && site.HasFailedUnused()
+}
+
 // checkAdded returns an error if a command must not add a site to the run j, or to the session if j is nil.
 func (r *Runner) checkAdded(j *jobRun, site *sites.Site) error {
 	if slices.Contains(sites.Names(r.session.Sites()), site.Name) {

@@ -113,10 +113,15 @@ func (t typedSite) name(taken []string) string {
 		name = siteName(host)
 	}
 	for n := 2; slices.Contains(taken, name); n++ {
-		end := fmt.Sprint("-", n)
-		name = siteName(cut(siteName(short), maxSiteName-len(end)) + end)
+		name = Numbered(siteName(short), n)
 	}
 	return name
+}
+
+// Numbered returns a valid site name that consists of the given one and a number.
+func Numbered(name string, n int) string {
+	end := fmt.Sprint("-", n)
+	return siteName(cut(name, maxSiteName-len(end)) + end)
 }
 
 // siteName converts a host name to a valid site name.

@@ -207,6 +207,33 @@ func TestAddHostByName(t *testing.T) {
 	})
 }
 
+// A site that has failed can be added again. It replaces the failed entry, also for the next launcher.
+func TestAddSiteAgain(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		solo := w.Host("solo", 1)
+		mistyped := w.Host("other", 1).Spare().Entry()
+		mistyped[0].URLs[0].Host = "typo"
+		other := w.Host("other-2", 1).Spare() // the world knows a site by the name that it gets
+		corrected := other.Entry()
+		corrected[0].Name = "other"
+		run := w.Start(world.Job{Tasks: 6, Takes: 2 * time.Minute})
+		run.AwaitReady(solo)
+
+		_, err := run.Update(control.Update{Add: mistyped, Drop: []string{"solo"}})
+		w.Require(control.HasCode(err, control.CodeFailed), "with a wrong address: %v", err)
+
+		reply, err := run.Update(control.Update{Add: corrected})
+		want := []record.RunUpdated{{Change: record.ChangeAddSite, Site: "other-2"}, {Change: record.ChangeDropSite, Site: "other"}}
+		w.Require(err == nil && slices.Equal(reply.Changes, want), "got %+v, %v", reply, err)
+		_, err = run.Update(control.Update{Add: corrected})
+		w.Require(control.HasCode(err, control.CodeBadRequest), "a working site was added twice: %v", err)
+
+		then(run, time.Minute)
+		run.Succeeds()
+		w.Require(run.StartsSince(other, 0) > 0, "no task has run at the added site")
+	})
+}
+
 // The default lease of a host is longer than that of a run in a cloud.
 func TestAddHostToCloud(t *testing.T) {
 	world.Run(t, func(w *world.World) {
