@@ -40,8 +40,11 @@ func (p *Provisioner) IsDropped(name string) bool {
 // excludes a cloud, which may have spent a part of its cap, and a public hub, which other sites may expect.
 func (s *Site) HasFailedUnused() bool {
 	isReplaceable := !s.Paid() && s.request.PublicPort == 0
-	return isReplaceable && s.Failure() != nil && !s.login.mayHaveWork.Load()
+	return isReplaceable && s.Failure() != nil && !s.HasHadPilots()
 }
+
+// HasHadPilots reports whether a pilot has joined, or the site's scheduler has accepted a job.
+func (s *Site) HasHadPilots() bool { return s.login.mayHaveWork.Load() }
 
 func (s *Site) isDropped() bool { return s.owner.IsDropped(s.Name()) }
 

@@ -70,6 +70,11 @@ func (r *Runner) applyUpdate(ctx context.Context, run string, u control.Update, 
 			return nil, err
 		}
 	}
+	if len(u.Drop) > 0 {
+		if err := r.awaitFirstPilots(ctx, u.Add); err != nil {
+			return nil, err
+		}
+	}
 	for _, site := range u.Add {
 		done = append(done, record.RunUpdated{Change: record.ChangeAddSite, Site: site.Name})
 	}

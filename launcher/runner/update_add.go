@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -187,6 +188,34 @@ func (r *Runner) addAndLogIn(ctx context.Context, list []*sites.Site, client *co
 		}
 	}
 	return errors.Join(failures...)
+}
+
+// How long an update that moves a run waits for the first pilots of the new sites, and how often it checks for them.
+const (
+	firstPilotWait = 30 * time.Second
+	firstPilotPoll = 100 * time.Millisecond
+)
+
+// awaitFirstPilots waits a while until each added site has a pilot or a batch job, and returns an error if one fails before
+// that. A mistake such as an unknown queue shows only then.
+func (r *Runner) awaitFirstPilots(ctx context.Context, added []*sites.Site) error {
+	deadline := time.Now().Add(firstPilotWait)
+	for _, config := range added {
+		site := r.session.Site(config.Name)
+		if site == nil || site.Paid() || provision.TraitsOf(config).Deferred { // these start when a job needs them
+			continue
+		}
+
+		for !site.HasHadPilots() && time.Now().Before(deadline) {
+			if err := site.Failure(); err != nil {
+				return hint.Errorf(gat.AtSite(config.Name, err), "no site was dropped; correct the mistake, and repeat the command")
+			}
+			if !backoff.Sleep(ctx, firstPilotPoll) {
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
 }
 
 // logins are the first logins to some added sites.

@@ -332,6 +332,23 @@ func TestDropSite(t *testing.T) {
 	}
 }
 
+// A run keeps its site if the one that should replace it fails after the login.
+func TestMoveToSiteThatFails(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		solo := w.Host("solo", 1)
+		entry := w.Cluster("das", 1).Spare().Entry()
+		entry[0].Cores = 64
+		run := w.Start(world.Job{Tasks: 3, Takes: time.Minute})
+		run.AwaitReady(solo)
+
+		_, err := run.Update(control.Update{Add: entry, Drop: []string{"solo"}})
+		w.Require(control.HasCode(err, control.CodeFailed), "got %v, want the failure of the new site", err)
+		_, err = run.Update(control.Update{Drop: []string{"solo"}})
+		w.Require(control.HasCode(err, control.CodeBadRequest), "the last working site was dropped: %v", err)
+		run.Succeeds()
+	})
+}
+
 // A site that was dropped and cleaned up is not used by the next launcher.
 func TestAttachAfterDroppedSiteIsClean(t *testing.T) {
 	world.Run(t, func(w *world.World) {
