@@ -453,3 +453,75 @@ func TestUpdateInGrowingSession(t *testing.T) {
 		session.Down()
 	})
 }
+
+// The user's consent to spend has ended with the first launcher.
+func TestAddCloudAfterAttach(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		solo := w.Host("solo", 1)
+		sky := w.Cloud("sky", 50*iaas.Dollar, "pilots = 1", "after = '1s'").Spare()
+		run := w.Start(world.Job{Tasks: 3, Takes: time.Minute})
+		run.AwaitReady(solo)
+		run.Launcher().Kill()
+		w.Require(run.Attach(), "the run cannot be taken over")
+		run.AwaitReady(solo)
+
+		entry := sky.Entry()
+		entry[0].Cloud.MaxCost = 50 * iaas.Dollar
+		_, err := run.Update(control.Update{Add: entry})
+		w.Require(control.HasCode(err, control.CodeBadRequest), "got %v, want a refusal", err)
+		run.Succeeds()
+	})
+}
+
+func TestKeepsSiteWithResults(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		lab := w.Hosts("lab", 1)
+		solo := w.Host("solo", 1).Spare()
+		run := w.Start(world.Job{Tasks: 3, Takes: time.Minute, OutAt: lab.Name})
+		run.AwaitStarts(1)
+		_, err := run.Update(control.Update{Add: solo.Entry()})
+		w.Require(err == nil, "cannot add the site: %v", err)
+
+		_, err = run.Update(control.Update{Drop: []string{lab.Name}})
+		w.Require(control.HasCode(err, control.CodeBadRequest), "got %v, want a refusal", err)
+		run.Succeeds()
+	})
+}
+
+// The cleanup of a dropped site would find the pilot and the files of another site on the same host.
+func TestDropSiteOnSharedHost(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		solo := w.Host("solo", 1)
+		twin := w.Host("twin", 1).Spare().Entry()
+		twin[0].URLs[0].Host = solo.Name
+		run := w.Start(world.Job{Tasks: 4, Takes: 2 * time.Minute})
+		run.AwaitReady(solo)
+
+		_, err := run.Update(control.Update{Add: twin})
+		w.Require(err == nil, "cannot add the site: %v", err)
+		run.AwaitStarts(2)
+		_, err = run.Update(control.Update{Drop: []string{"twin"}})
+		w.Require(err == nil, "cannot drop the site: %v", err)
+		run.Succeeds()
+		w.Require(run.Starts() == 4, "%d starts, want 4", run.Starts())
+	})
+}
+
+// A task saves a checkpoint at night, and loses its pilot at a dropped site. It continues from there at another site.
+func TestCheckpointAtDroppedSite(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		das := w.Cluster("das", 1, "walltime = '4m'")
+		west := w.Cluster("west", 1)
+		go west.Occupy(8 * time.Minute)
+		run := w.Start(world.Job{Tasks: 1, Takes: 6 * time.Minute, Checkpoint: true})
+		run.AwaitReady(das)
+		run.AwaitStarts(1)
+
+		update(w, run, control.Update{Drop: []string{"das"}})
+		w.CloseLaptop(5 * time.Minute)
+		run.AwaitStarts(2)
+		w.Sleep(5 * time.Second)
+		w.Require(west.Nodes[0].NewestStep() >= 4, "the task continues from step %d", west.Nodes[0].NewestStep())
+		run.Succeeds()
+	})
+}
