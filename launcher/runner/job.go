@@ -66,7 +66,7 @@ type jobRun struct {
 	hurried   bool           // the running workers of a stopped job were killed, and their files discarded
 	resumable bool           // another launcher can take the job over
 	submitted atomic.Bool    // the launcher's node has the job
-	limit     int            // the workers that the user has set for a running sweep, or 0; see update.go
+	limit     atomic.Int64   // the workers that the user has set for a running sweep, or 0; see update.go
 	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see job_collect.go
 
 	leftCheckpoints    bool // the job has ended, and a site has a checkpoint that the output directory lacks

@@ -147,7 +147,8 @@ func (j *jobRun) saveLocal() {
 
 // startPrimary makes the launcher's node the job's primary.
 func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
-	isUpdated := j.limit > 0 || len(j.handover.keys.SiteUpdates()) > 0
+	limit := int(j.limit.Load())
+	isUpdated := limit > 0 || len(j.handover.keys.SiteUpdates()) > 0
 	answer := make(chan error, 1)
 	err := j.agent.Call(ctx, func(now mono.Instant, n *core.Node) {
 		collected, startErr := j.run.Start()
@@ -157,7 +158,7 @@ func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
 		answer <- errors.Join(startErr, n.Submit(now, spec))
 		if isUpdated { // pilots may have missed the change, and have more workers than they may now
 			counts, _ := n.Job(j.jobID)
-			core.LimitWorkers(n, now, j.jobID, min(counts.Want, cmp.Or(j.limit, counts.Want)))
+			core.LimitWorkers(n, now, j.jobID, min(counts.Want, cmp.Or(limit, counts.Want)))
 		}
 	})
 	if err != nil {

@@ -90,7 +90,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	j.jobFiles = old.jobFiles
 	j.requests = old.requests
 	j.meter = old.meter
-	j.limit = limit
+	j.limit.Store(int64(limit))
 	j.laterPass = true
 	j.earlierAttempts = queryNode(context.Background(), r.agent, func(*core.Node) int { return old.workers.lastAttempt })
 

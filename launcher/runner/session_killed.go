@@ -57,7 +57,7 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 	j.job.StdinFrom = nil
 	j.job.StreamsStdin = saved.StreamsStdin
 	if saved.Workers > 0 {
-		j.limit = saved.Workers
+		j.limit.Store(int64(saved.Workers))
 		j.job.Workers = saved.Workers
 	}
 	j.largeArgs, err = inputs.LargeArguments(&j.job)

@@ -170,7 +170,7 @@ func (r *Runner) mayChangeSites(j *jobRun) error {
 
 // limitWorkers sets the number of a sweep's workers. The caller holds r.updating.
 func (r *Runner) limitWorkers(j *jobRun, workers int) {
-	j.limit = workers
+	j.limit.Store(int64(workers))
 	r.agent.Do(func(now mono.Instant, n *core.Node) { core.LimitWorkers(n, now, j.jobID, workers) })
 	j.demand.SetWorkers(workers)
 	if r.session.Dedicated() {
@@ -180,11 +180,11 @@ func (r *Runner) limitWorkers(j *jobRun, workers int) {
 	}
 }
 
-// limitOf returns j.limit.
+// limitOf returns j.limit, after any update that is in progress.
 func (r *Runner) limitOf(j *jobRun) int {
 	r.updating <- struct{}{}
 	defer func() { <-r.updating }()
-	return j.limit
+	return int(j.limit.Load())
 }
 
 // awaitConfirmation waits a moment until all sites know the present limits, and returns those that do not.
