@@ -171,6 +171,7 @@ func (s *Site) cleanEarly(ctx context.Context) {
 	pollWhile(ctx, stopTimeout, s.isDeploying)
 	s.finish(s.owner.life, false)
 	if s.UncleanReason() == nil {
+		s.deps.Node.Do(func(now mono.Instant, n *core.Node) { core.ForgetSite(n, now, s.Name()) })
 		s.status.set(record.SiteClean)
 	}
 }

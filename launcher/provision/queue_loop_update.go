@@ -151,7 +151,7 @@ func (l *queueLoop) hurryOrder() {
 func (p *Provisioner) UnawareHubs() (names []string) {
 	for _, s := range p.Sites() {
 		d, ok := s.driver.(*queueDriver)
-		if !ok {
+		if !ok || s.ending() { // the cleanup of a dropped site ends its hub
 			continue
 		}
 		d.call(func(l *queueLoop) {

@@ -35,6 +35,16 @@ func DropSite(n *Node, now mono.Instant, site string) {
 	n.settle(now)
 }
 
+// ForgetSite tells the sweeps of the launcher n that a dropped site is clean, so that none of its nodes will report.
+func ForgetSite(n *Node, now mono.Instant, site string) {
+	for _, p := range n.jobs.primaries {
+		if p.Sweep() != nil {
+			p.Sweep().Dispatcher().Takeover.Forget(site)
+		}
+	}
+	n.settle(now)
+}
+
 // Reappoint passes the present limits of the sites to the managers of all sweeps of the launcher n.
 func Reappoint(n *Node, now mono.Instant) {
 	for _, p := range n.jobs.primaries {

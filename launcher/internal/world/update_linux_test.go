@@ -525,3 +525,26 @@ func TestCheckpointAtDroppedSite(t *testing.T) {
 		run.Succeeds()
 	})
 }
+
+// A site that was dropped has nothing to confirm once it is clean. That also holds if the next launcher has cleaned it up,
+// and has never heard from a pilot there.
+func TestCleanSiteIsNotAwaited(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		solo := w.Host("solo", 1)
+		das := w.Cluster("das", 2)
+		go das.Occupy(time.Hour)
+		run := w.Start(world.Job{Tasks: 6, Takes: 2 * time.Minute})
+		run.AwaitReady(solo, das)
+		update(w, run, control.Update{Drop: []string{"das"}})
+		then(run, 3*time.Minute)
+		w.Sleep(2 * time.Minute)
+		w.Require(len(run.Leftovers(das)) == 0, "the site still has %v", run.Leftovers(das))
+
+		update(w, run, control.Update{Jobs: new(1)})
+		reply, err := run.Cancel(control.CancelRequest{Selector: []string{"state=waiting"}})
+		w.Require(err == nil && reply.Changed > 0 && len(reply.Unaware) == 0, "cancel: got %+v, %v", reply, err)
+		cancelled := w.Elapsed()
+		run.Wait()
+		w.Require(w.Elapsed()-cancelled < 130*time.Second, "the run has ended after %v", w.Elapsed()-cancelled)
+	})
+}

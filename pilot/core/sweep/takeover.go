@@ -142,6 +142,11 @@ func (tk *Takeover) AwaitNoSites() { tk.roll.absent = nil }
 // Unheard returns the sites of the previous launcher from which no node has reported yet.
 func (tk *Takeover) Unheard() []string { return tk.unheard }
 
+// Forget removes a site without nodes from the result of [Takeover.Unheard].
+func (tk *Takeover) Forget(site string) {
+	tk.unheard = slices.DeleteFunc(tk.unheard, func(other string) bool { return other == site })
+}
+
 // InRollCall reports whether the dispatcher has taken over the sweep and still waits for nodes to report
 // their tasks and results. A launcher that only collects results stays in its roll call, so that it starts no task.
 func (tk *Takeover) InRollCall() bool { return tk.roll.until != 0 || tk.spec.OnlyCollects }
