@@ -69,6 +69,7 @@ type Site struct {
 	hubLifetime    atomic.Int64                       // see [Site.HubLifetime]
 	replacingHubs  atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
 	searches       atomic.Int32                       // the number of unfinished calls of [siteHost.search]
+	seeksHub       atomic.Bool                        // see [cloudDriver.seekEarlierHub]
 	deserted       atomic.Bool                        // see [Site.Deserted]
 	hubConnections atomic.Int32                       // the launcher's open connections to the site's hubs
 	progressed     atomic.Bool                        // NoteProgress was called since the driver last checked
@@ -297,6 +298,9 @@ func (s *Site) run(ctx context.Context, detection error) {
 // Reconnecting reports whether the site has worked for a previous launcher, and this one still tries to log in to it
 // or waits for its pilots to join a new hub.
 func (s *Site) Reconnecting() bool {
+	if s.seeksHub.Load() { // also if the cloud has "failed" because it rents no further instances
+		return true
+	}
 	hadLogin := s.earlier != nil && s.traits.Remote
 	if !hadLogin || s.Failure() != nil {
 		return false

@@ -210,6 +210,26 @@ func TestAttachMissesCloud(t *testing.T) {
 	})
 }
 
+// Attach reaches the provider two minutes before the instance. The host must not rerun the instance's finished task.
+func TestAttachMissesInstance(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 1)
+		sky := w.Cloud("sky", 20*iaas.Dollar, "pilots = 1", "after = '1s'")
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 2 * minute})
+		sweep.AwaitStarts(2)
+		sweep.AwaitReady(lab, sky)
+		w.Sleep(10 * second)
+		sweep.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		go sky.Machines()[0].Disconnect(2 * minute)
+		w.Sleep(second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 2, "%d starts for 2 tasks", sweep.Starts())
+	})
+}
+
 // One site is offline for three minutes when attach begins. The other site continues with its own tasks, and repeats none.
 func TestAttachMissesOneSite(t *testing.T) {
 	runCostly(t, func(w *world.World) {
