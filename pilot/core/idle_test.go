@@ -19,6 +19,8 @@ type billing struct {
 	host     string // the host name of the hub and of its pilot; empty if they have different hosts
 	holds    bool   // see core.Config.Holds
 	shared   bool   // see core.Config.HasSharedDir
+
+	resultsWait time.Duration // see core.Config.ResultsWait
 }
 
 var (
@@ -36,7 +38,7 @@ func billedNode(t *testing.T, p wire.Peer, b billing, peers ...wire.Peer) *core.
 		cfg.Job = b.batchJob
 	}
 	cfg.Name = b.host
-	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented, Holds: b.holds, HasSharedDir: b.shared}, peers...)
+	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented, Holds: b.holds, HasSharedDir: b.shared, ResultsWait: b.resultsWait}, peers...)
 }
 
 // While the launcher is away, a hub asks the pilots that cost something to leave when they have had no work for long.

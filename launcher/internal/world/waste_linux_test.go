@@ -194,3 +194,19 @@ func TestTaskDiesWithThreePilots(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// A pilot dismisses its worker while its hub is paused, because nobody takes its results. No manager takes over, so the
+// launcher must learn from the pilot that the worker is gone.
+func TestSweepContinuesAfterUnheardStall(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 4, AtOnce: 1, Takes: 37 * second})
+		sweep.AwaitStarts(1)
+		w.Sleep(70 * second)
+
+		das.SetHome(world.HomeFull)
+		das.AwaitHub().Pause(3 * minute)
+		w.Require(sweep.Starts() == 3, "%d tasks have started before the hub has returned, want 3", sweep.Starts())
+		sweep.Succeeds()
+	})
+}

@@ -120,9 +120,11 @@ func (p *Pilot) leaseExpired(now mono.Instant, fx *Effects) {
 	p.Tasks.Return(fx)
 	for _, w := range slices.Clone(p.Workers.all) {
 		if w.state < wire.WorkerExited {
+			w.abandoned = true
 			p.Workers.end(now, w, true, wire.ExitLease, 0, wire.ExitLease.Why(), fx)
 		}
 	}
+	p.Reports.report(now, fx)
 }
 
 // Renew handles a lease renewal from the job's primary. It sets the length of the lease, unless that node only

@@ -34,6 +34,7 @@ func (p *Pilot) Follow(now mono.Instant, l Leader, ad *wire.Advert, fx *Effects)
 		return
 	}
 
+	p.Workers.departed = nil // the new primary learns which workers remain, and may give their ranks to others
 	p.Reports.inFlight = 0
 	p.Leadership.renewed = now
 	p.Reports.backoff = repeatBackoff.First
@@ -102,7 +103,7 @@ func (p *Pilot) Rejoined(now mono.Instant, m *wire.Rejoined, rented bool, fx *Ef
 			w.Attempt = m.Workers[i]
 			p.Workers.touch(w)
 		case i < len(m.Workers):
-			fx.send(p.Leadership.primary, p.Workers.gone(m.Workers[i]))
+			p.Workers.noteDeparture(m.Workers[i])
 		case here && (rented || m.AfterTask) && w.started && w.running():
 			p.Workers.endAfterTask(w, fx)
 		case here:

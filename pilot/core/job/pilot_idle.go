@@ -23,6 +23,7 @@ func (p *Pilot) Dismiss(now mono.Instant, why wire.Reason, fx *Effects) {
 
 	p.Tasks.Return(fx)
 	for _, w := range slices.Clone(p.Workers.all) {
+		w.abandoned = true
 		if !w.started {
 			p.Workers.end(now, w, true, wire.ExitKilled, 0, why, fx)
 		} else if w.running() {
@@ -30,6 +31,7 @@ func (p *Pilot) Dismiss(now mono.Instant, why wire.Reason, fx *Effects) {
 			fx.Kills = append(fx.Kills, Kill{Key: p.Workers.key(w), Reason: why, AfterTask: true})
 		}
 	}
+	p.Reports.report(now, fx)
 }
 
 // OldestUnstored calls [sweep.Queue.OldestUnstored]. It returns 0 if the job is not a sweep.

@@ -37,7 +37,7 @@ func (r *Reporter) report(now mono.Instant, fx *Effects) {
 
 func (r *Reporter) send(now mono.Instant, fx *Effects) {
 	var unacked []*worker
-	for _, w := range r.workers.all {
+	for _, w := range slices.Concat(r.workers.all, r.workers.departed) {
 		if w.changed > r.acked && w.Rank != noRank && !w.kept {
 			unacked = append(unacked, w)
 		}
@@ -115,6 +115,7 @@ func (r *Reporter) Ack(now mono.Instant, seq uint64, fx *Effects) {
 		return
 	}
 	r.acked = seq
+	r.workers.departed = slices.DeleteFunc(r.workers.departed, func(w *worker) bool { return w.changed <= seq })
 	if seq >= r.inFlight {
 		r.inFlight = 0
 	}

@@ -29,6 +29,8 @@ type worker struct {
 	halted  bool // remove the worker as soon as it exits, unless its program has finished by itself
 	surplus bool // the worker has no rank, and exits after its current task
 
+	abandoned bool // the pilot discards the worker without an order, so the primary does not ask about it
+
 	ended   mono.Instant // when the worker exited
 	kept    bool         // a manager has dropped the worker, but its results stay; they are reported again to the next primary
 	refused bool         // the launcher could not store the results, so only a copy lets the pilot delete them
@@ -48,6 +50,7 @@ type WorkerSet struct {
 	tasks      *TaskQueue
 
 	all       []*worker    // sorted by rank and attempt
+	departed  []*worker    // see [WorkerSet.noteDeparture]
 	seq       uint64       // sequence number of the latest state change of a worker
 	evictedAt mono.Instant // see [Pilot.Evict]; 0 if the job was not evicted
 	closing   bool         // nothing more is reported; the job is dropped when its processes have exited
@@ -155,6 +158,14 @@ func (s *WorkerSet) gone(a wire.Attempt) *wire.Report {
 	return &wire.Report{Job: s.job, Epoch: s.epoch, Workers: []wire.Status{{Attempt: a, State: wire.WorkerGone}}}
 }
 
+// noteDeparture makes the reports say that attempt a is gone, until the primary acknowledges that. Without this, a
+// primary that has missed one message would wait for the worker for ever. See TestDismissedWorkerIsReportedAgain.
+func (s *WorkerSet) noteDeparture(a wire.Attempt) {
+	w := &worker{Attempt: a, state: wire.WorkerGone}
+	s.departed = append(s.departed, w)
+	s.touch(w)
+}
+
 // protects reports whether the primary may not have the results of w discarded. A manager can discard only failures.
 // The hub must also keep saved files, from which a manager starts the next attempt.
 func (s *WorkerSet) protects(w *worker) bool {
@@ -216,7 +227,11 @@ func (s *WorkerSet) remove(w *worker, fx *Effects) {
 	}
 	s.all = slices.DeleteFunc(s.all, func(x *worker) bool { return x == w })
 	isGivenUp := s.closing || w.halted
-	if !isGivenUp && w.Rank != noRank {
+	switch {
+	case isGivenUp, w.Rank == noRank: // no primary expects a message
+	case w.abandoned:
+		s.noteDeparture(w.Attempt)
+	default: // the primary repeats its order if this message is lost
 		fx.send(s.leadership.primary, s.gone(w.Attempt))
 	}
 	s.drop(fx)
