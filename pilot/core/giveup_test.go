@@ -58,7 +58,7 @@ func TestEndAwaitsCopy(t *testing.T) {
 func TestEndDoesNotAwaitFailingCopy(t *testing.T) {
 	a := pilotWithTaskResult(t, batchJob, 0)
 	a.wait(job.HandoverDelay)
-	a.NotHanded(a.now, jobID("J"))
+	a.NotHanded(a.now, jobID("J"), hubH.ID)
 	a.wait(10 * time.Second)
 	a.close()
 	if !a.ready().RetryHandovers {
@@ -66,10 +66,10 @@ func TestEndDoesNotAwaitFailingCopy(t *testing.T) {
 	}
 	a.require(1, false) // an earlier failure does not count
 
-	a.NotHanded(a.now, jobID("J"))
+	a.NotHanded(a.now, jobID("J"), hubH.ID)
 	a.require(1, false) // the next try may succeed
 	a.wait(3 * time.Second)
-	a.NotHanded(a.now, jobID("J"))
+	a.NotHanded(a.now, jobID("J"), hubH.ID)
 	a.require(1, true)
 }
 

@@ -78,10 +78,11 @@ func (n *Node) DeliveredByHub(now mono.Instant, id wire.BundleID) {
 	n.Handed(now, id)
 }
 
-// NotHanded reports that a try to carry out a [Handover] of a job has failed.
-func (n *Node) NotHanded(now mono.Instant, id wire.JobID) {
+// NotHanded reports that a try to carry out a [Handover] of a job has failed. hub is zero if the try was for the shared
+// directory.
+func (n *Node) NotHanded(now mono.Instant, id wire.JobID, hub wire.NodeID) {
 	if c := n.jobs.hosting.job(id); c != nil {
-		c.Handovers.Failed(now)
+		c.Handovers.Failed(now, hub)
 	}
 	n.settle(now)
 }

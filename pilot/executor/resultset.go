@@ -147,7 +147,7 @@ func (r *resultSet) handOver(m *wire.Handover) {
 		if err != nil && r.ctx.Err() == nil {
 			r.log.Log(r.ctx, level, "cannot hand over results to the hub, retrying", "error", err)
 			level = slog.LevelDebug // a full hub may refuse the set all night
-			r.x.Agent.Do(func(now mono.Instant, n *core.Node) { n.NotHanded(now, m.Job) })
+			r.x.Agent.Do(func(now mono.Instant, n *core.Node) { n.NotHanded(now, m.Job, hub) })
 			select {
 			case <-time.After(wait):
 			case <-*retry:

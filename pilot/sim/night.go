@@ -245,6 +245,6 @@ func (w *world) handOver(n *node, h core.Handover) {
 			return
 		}
 	}
-	w.input(n, func(n *node) { n.core.NotHanded(w.local(n), id.Job) })
+	w.input(n, func(n *node) { n.core.NotHanded(w.local(n), id.Job, n.core.SiteHub()) })
 	w.k.After(500*time.Millisecond, func() { w.handOver(n, h) })
 }

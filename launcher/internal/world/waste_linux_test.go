@@ -210,3 +210,17 @@ func TestSweepContinuesAfterUnheardStall(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// A transfer to a paused hub fails. That is no refusal of the shared directory, so the pilot continues with its tasks.
+func TestPilotContinuesWhileHubIsPaused(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 4, AtOnce: 1, Takes: 37 * second})
+		sweep.AwaitStarts(1)
+		w.Sleep(70 * second)
+
+		das.AwaitHub().Pause(3 * minute)
+		w.Require(sweep.Finishes() == 4, "%d of 4 tasks have finished before the hub has returned", sweep.Finishes())
+		sweep.Succeeds()
+	})
+}

@@ -157,8 +157,13 @@ func (h *Handovers) markStored(id wire.BundleID) {
 	}
 }
 
-// Failed records that a try to transfer a bundle has failed.
-func (h *Handovers) Failed(now mono.Instant) { h.failedAt = cmp.Or(h.failedAt, max(now, 1)) }
+// Failed records that a try to transfer a bundle to hub has failed. A try for an earlier destination says nothing about the
+// current one. See TestPilotContinuesWhileHubIsPaused.
+func (h *Handovers) Failed(now mono.Instant, hub wire.NodeID) {
+	if hub == h.destination {
+		h.failedAt = cmp.Or(h.failedAt, max(now, 1))
+	}
+}
 
 // SharedDirRefuses reports whether the results go to the site's shared directory, and the latest try has failed.
 func (h *Handovers) SharedDirRefuses() bool { return h.destination.IsZero() && h.failedAt != 0 }
