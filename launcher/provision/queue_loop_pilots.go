@@ -47,6 +47,11 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	d := l.d
 	l.checkProgress() // the pilot's last tasks count before its end does
 
+	// After an outage, the news of a pilot's end may arrive before the results that it has left at the hub.
+	if !d.login.lastHubLoss().IsZero() {
+		l.reportsDueAt = time.Now().Add(wakeSettle)
+	}
+
 	why := queue.Lost
 	if reason.Code == wire.ReasonNoWork {
 		why = queue.Deserted

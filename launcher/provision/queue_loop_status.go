@@ -57,13 +57,14 @@ func (l *queueLoop) publish(now time.Time) {
 }
 
 // withholdsFailure reports whether a person's cancellation has left the site without jobs, but no work may be left for
-// it. A launcher that wakes may learn of a cancellation when the other pilots have finished the work and left. See
+// it. A launcher that returns may learn of a cancellation when the other pilots have finished the work and left. See
 // TestCancellationAtNightIsNoFailure in package world.
 func (l *queueLoop) withholdsFailure() bool {
 	if l.reportedFailure || !errors.Is(l.queue.Err(), queue.ErrRevoked) {
 		return false
 	}
-	workMayBeDone := l.sleep.catchingUp || l.sleep.onlyDownloads
+	awaitsReports := time.Now().Before(l.reportsDueAt)
+	workMayBeDone := l.sleep.catchingUp || l.sleep.onlyDownloads || awaitsReports
 	return workMayBeDone || !l.d.needed()
 }
 
