@@ -197,6 +197,16 @@ runs() {
 	z 0 cancel --drop out a=typo
 	keep
 
+	kind updated
+	start --out out --set slots=2 -j 1 --array 1-3 sh gate.sh {}
+	await '[ -s /home/me/starts ]'
+	z 0 update out -j 2
+	await '[ $(wc -l </home/me/starts) = 2 ]'
+	z 0 cancel --drop out 3
+	touch /home/me/go
+	wait $launcher
+	keep
+
 	kind parked
 	strand --set slots=2
 
