@@ -129,7 +129,7 @@ func TestCancelBeforeFirstStart(t *testing.T) {
 func TestSilentPilotLearnsOfCancellation(t *testing.T) {
 	for _, from := range []string{"hub", "attach"} {
 		t.Run(from, func(t *testing.T) {
-			world.Run(t, func(w *world.World) {
+			runLong(t, func(w *world.World) {
 				lab := w.Hosts("lab", 2)
 				run := w.Start(world.Job{Tasks: 4, Takes: 10 * time.Minute})
 				run.AwaitReady(lab)
@@ -160,7 +160,7 @@ func TestSilentPilotLearnsOfCancellation(t *testing.T) {
 func TestSelectorOutlivesLauncher(t *testing.T) {
 	for _, inputs := range []string{"saved", "unsaved"} {
 		t.Run(inputs, func(t *testing.T) {
-			world.Run(t, func(w *world.World) {
+			runLong(t, func(w *world.World) {
 				das := w.Cluster("das", 2)
 				run := w.Start(world.Job{Tasks: 8, Takes: 5 * time.Minute})
 				run.AwaitStarts(2)

@@ -23,7 +23,11 @@ func update(w *world.World, run *world.Launch, u control.Update) {
 func atAnyTime(t *testing.T, story func(w *world.World, then func(*world.Launch, time.Duration))) {
 	for _, when := range []string{"day", "sleep", "attach"} {
 		t.Run(when, func(t *testing.T) {
-			world.Run(t, func(w *world.World) {
+			play := runLong
+			if when == "day" {
+				play = world.Run
+			}
+			play(t, func(w *world.World) {
 				story(w, func(run *world.Launch, d time.Duration) {
 					switch when {
 					case "day":
@@ -146,7 +150,7 @@ func TestInterruptAfterLowerLimit(t *testing.T) {
 func TestShareShrinksAfterCancel(t *testing.T) {
 	for _, task := range []string{"1", "2"} {
 		t.Run(task, func(t *testing.T) {
-			world.Run(t, func(w *world.World) {
+			runLong(t, func(w *world.World) {
 				one := w.Host("one", 1)
 				two := w.Host("two", 1)
 				run := w.Start(world.Job{Tasks: 3, Takes: 2 * time.Minute})
@@ -256,7 +260,7 @@ func TestAddCloud(t *testing.T) {
 	job := world.Job{Tasks: 4, Takes: 3 * time.Minute}
 
 	t.Run("max-cost", func(t *testing.T) {
-		world.Run(t, func(w *world.World) {
+		runLong(t, func(w *world.World) {
 			solo := w.Host("solo", 1)
 			sky := addCloud(w) // so the run gets --max-cost
 			run := w.Start(job)
@@ -270,7 +274,7 @@ func TestAddCloud(t *testing.T) {
 
 	for _, answer := range []string{"yes", "no"} {
 		t.Run(answer, func(t *testing.T) {
-			world.Run(t, func(w *world.World) {
+			runLong(t, func(w *world.World) {
 				solo := w.Host("solo", 1)
 				run := w.Start(job)
 				run.AwaitReady(solo)
@@ -351,7 +355,7 @@ func TestMoveToSiteThatFails(t *testing.T) {
 
 // A site that was dropped and cleaned up is not used by the next launcher.
 func TestAttachAfterDroppedSiteIsClean(t *testing.T) {
-	world.Run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		solo := w.Host("solo", 1)
 		das := w.Cluster("das", 2)
 		go das.Occupy(3 * time.Minute)
@@ -371,7 +375,7 @@ func TestAttachAfterDroppedSiteIsClean(t *testing.T) {
 
 // The instances of a dropped cloud end after their tasks.
 func TestDropCloud(t *testing.T) {
-	world.Run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		w.Host("solo", 1)
 		sky := w.Cloud("sky", 50*iaas.Dollar, "pilots = 1", "after = '1s'")
 		run := w.Start(world.Job{Tasks: 5, Takes: 4 * time.Minute})
@@ -509,7 +513,7 @@ func TestDropSiteOnSharedHost(t *testing.T) {
 
 // A task saves a checkpoint at night, and loses its pilot at a dropped site. It continues from there at another site.
 func TestCheckpointAtDroppedSite(t *testing.T) {
-	world.Run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 1, "walltime = '4m'")
 		west := w.Cluster("west", 1)
 		go west.Occupy(8 * time.Minute)
