@@ -86,7 +86,7 @@ function onDismiss(f) {
   return ({ target: dialog }) => {
     if (dialog.ownCloses > 0) {
       dialog.ownCloses--;
-    } else {
+    } else if (!dialog.open) { // otherwise the reader has already opened the next one
       f();
     }
   };
