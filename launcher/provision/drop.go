@@ -105,7 +105,8 @@ func (s *Site) releasePilots(ctx context.Context) (isDone, inContact bool) {
 
 	v := <-answer
 	lacksHub := s.hasStartedHub() && !s.isHubConnected()
-	maySoonHearMore := s.Reconnecting() || s.Searching() || s.hasNewHub() || lacksHub
+	awaitsHub := s.hasNewHub() || lacksHub
+	maySoonHearMore := s.Reconnecting() || s.Searching() || awaitsHub
 	return v.isDone && !s.deps.Demand.NeedsHubs(s.Name()), v.inContact && !maySoonHearMore
 }
 

@@ -124,7 +124,7 @@ func (p *Provisioner) SizeNote(job sites.Needs, allows func(site string) bool) s
 			}
 		case otherResources:
 			return hint.Add(text+"the session has chosen its machines there for other resources", "for more, add --new")
-		case noObstacle, notApplicable: // the sweep gets what a run of its own would
+		case noObstacle, notApplicable: // the session does not limit the sweep at this site, so no note is needed
 		}
 	}
 	return ""

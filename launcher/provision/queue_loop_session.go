@@ -144,7 +144,7 @@ func (l *queueLoop) changeJob(needs sites.Needs) {
 	}
 }
 
-// announceGroup tells the user what the site is asked for, once for each sweep.
+// announceGroup reports the size of the request to the scheduler, once for each sweep.
 func (l *queueLoop) announceGroup() {
 	s := &l.session
 	if s.current == nil {

@@ -189,7 +189,10 @@ func (s *Site) Nudge() { s.driver.nudge() }
 func (s *Site) MayGrow() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.finishing && !s.isDropped() && (s.deploying > 0 || s.driver.mayGrow())
+	if s.finishing || s.isDropped() {
+		return false
+	}
+	return s.deploying > 0 || s.driver.mayGrow()
 }
 
 // Failure returns why the site has supplied fewer pilots than requested, or nil.

@@ -54,7 +54,8 @@ func (j *Job) readsFromSites() bool {
 	_, hasList := j.Request.Spec.listAtSite()
 	_, hasTable := sites.ParsePath(j.Request.Spec.Table)
 	hasInputs := slices.ContainsFunc(j.Inputs, func(in Input) bool { return in.Site != "" })
-	return hasList || hasTable || hasInputs || len(j.SiteValues.Sites) > 0
+	readsValues := hasList || hasTable || len(j.SiteValues.Sites) > 0
+	return readsValues || hasInputs
 }
 
 // UsesFilesAt reports whether the job reads its inputs from the named site, or writes its results there.

@@ -448,7 +448,7 @@ func TestUpdateInGrowingSession(t *testing.T) {
 		update(w, sweep, control.Update{Jobs: new(3)})
 		w.CloseLaptop(90 * time.Second)
 		w.Require(sweep.MostAtOnce(0) == 3, "%d tasks have run at once, want 3", sweep.MostAtOnce(0))
-		w.Sleep(45 * time.Second) // just after a wake, the launcher cannot tell what the site knows
+		w.Sleep(45 * time.Second) // an update soon after a sleep would report the site as unconfirmed
 
 		update(w, sweep, control.Update{Pilots: map[string]int{"das": 2}})
 		changed := w.Elapsed()

@@ -400,7 +400,8 @@ func (r *Run) readMissingTasks() {
 		}
 
 		isUnselected := r.started.Sweep.Unselected > 0 && from.Run != r.info.Run // a rerun resets the rows that it selects
-		missing := from.State == tasks.Done || (from.State.Ended() && (repair || isUnselected))
+		takesAnyOutcome := repair || isUnselected
+		missing := from.State == tasks.Done || (from.State.Ended() && takesAnyOutcome)
 		if !addsRows || !missing || r.table.rows[i].state.ended() {
 			continue
 		}
