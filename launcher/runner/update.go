@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
-	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
@@ -20,12 +17,6 @@ import (
 )
 
 // This file implements "zorilla update". An update is checked as a whole, saved for the next launcher, and only then applied.
-
-// How long an update waits for the confirmation of the sites, and how often it checks for that.
-const (
-	confirmWait = 1200 * time.Millisecond
-	confirmPoll = 10 * time.Millisecond
-)
 
 // errNotSteerable makes the client try again.
 var errNotSteerable = &control.Error{Code: control.CodeBusy, Message: "the run is starting or ending"}
@@ -43,7 +34,7 @@ func (r *Runner) update(ctx context.Context, run string, u control.Update, clien
 		return reply, err
 	}
 
-	reply.Unaware = r.awaitConfirmation(ctx)
+	reply.Unaware = sweep.AwaitConfirmation(ctx, r.unawareSites)
 	return reply, nil
 }
 
@@ -187,24 +178,9 @@ func (r *Runner) limitOf(j *jobRun) int {
 	return int(j.limit.Load())
 }
 
-// awaitConfirmation waits a moment until all sites know the present limits, and returns those that do not.
-func (r *Runner) awaitConfirmation(ctx context.Context) (unaware []string) {
-	deadline := timing.After(ctx, confirmWait)
-	for {
-		unaware = append(queryNode(context.WithoutCancel(ctx), r.agent, core.SitesUnawareOfLimits), r.session.UnawareHubs()...)
-		slices.Sort(unaware)
-		unaware = slices.Compact(unaware)
-		if len(unaware) == 0 {
-			return nil
-		}
-
-		select {
-		case <-deadline:
-			return unaware
-		default:
-		}
-		if !backoff.Sleep(ctx, confirmPoll) {
-			return unaware
-		}
-	}
+// unawareSites returns the sorted names of the sites that do not know the present limits.
+func (r *Runner) unawareSites(ctx context.Context) []string {
+	unaware := append(queryNode(context.WithoutCancel(ctx), r.agent, core.SitesUnawareOfLimits), r.session.UnawareHubs()...)
+	slices.Sort(unaware)
+	return slices.Compact(unaware)
 }

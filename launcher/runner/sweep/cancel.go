@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
-	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -27,12 +25,6 @@ import (
 // The task table is the only record of which tasks are cancelled. It is written before any node is told, and each
 // launcher reads it at its start. A cancelled task becomes done if a success arrives later, because its pilot has
 // then not stopped it. No other result changes the state of such a row, and none that of a dropped task.
-
-// How long a cancellation waits for the confirmation of the sites, and how often it checks for that.
-const (
-	confirmWait = 1200 * time.Millisecond
-	confirmPoll = 10 * time.Millisecond
-)
 
 // A cancellation is a request that has been applied to the task table.
 type cancellation struct {
@@ -139,7 +131,7 @@ func (r *Run) cancelTasks(ctx context.Context, request control.CancelRequest) (c
 		return c.reply, err
 	}
 
-	c.reply.Unaware = r.awaitConfirmation(ctx)
+	c.reply.Unaware = AwaitConfirmation(ctx, r.unawareSites)
 	return c.reply, nil
 }
 
@@ -186,35 +178,21 @@ func (r *Run) recordCancellation(request control.CancelRequest, running map[int]
 	return c, nil
 }
 
-// awaitConfirmation waits a moment until all sites know the cancelled tasks, and returns those that do not.
-func (r *Run) awaitConfirmation(ctx context.Context) (unaware []string) {
-	deadline := timing.After(ctx, confirmWait)
-	for {
-		answer := make(chan []string, 1)
-		err := r.env.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
-			isTakingOver := r.job.Resume && n.Dispatcher(r.env.ID) == nil && !r.env.Ended()
-			if isTakingOver {
-				answer <- r.env.Session.EarlierSites()
-			} else {
-				answer <- core.SitesUnawareOfCancel(n, r.env.ID)
-			}
-		})
-		if err != nil {
-			return unaware
+// unawareSites returns the sites that do not know all cancelled tasks.
+func (r *Run) unawareSites(ctx context.Context) []string {
+	answer := make(chan []string, 1)
+	err := r.env.Agent.Call(context.WithoutCancel(ctx), func(_ mono.Instant, n *core.Node) {
+		isTakingOver := r.job.Resume && n.Dispatcher(r.env.ID) == nil && !r.env.Ended()
+		if isTakingOver {
+			answer <- r.env.Session.EarlierSites()
+		} else {
+			answer <- core.SitesUnawareOfCancel(n, r.env.ID)
 		}
-		unaware = <-answer
-		if len(unaware) == 0 {
-			return nil
-		}
-
-		select {
-		case <-timing.After(ctx, confirmPoll):
-		case <-deadline:
-			return unaware
-		case <-ctx.Done():
-			return unaware
-		}
+	})
+	if err != nil { // the session has ended
+		return nil
 	}
+	return <-answer
 }
 
 // CancelEnded applies a request to a sweep that has no launcher. Run must be the newest run of that sweep. Errors are as
