@@ -289,6 +289,17 @@ func (d *SiteDir) End(ctx context.Context, out *record.Out, unfinished bool) err
 		return nil
 	}
 
+	last := NewSiteDir(d.cfg)
+	defer last.Close()
+	d.opening.Lock()
+	last.openedAt = d.openedAt
+	d.opening.Unlock()
+
+	// The records may change during a long wait for the hub, so they are read only afterwards.
+	if _, err := last.call(ctx, nil); err != nil {
+		return err
+	}
+
 	m := &wire.EndOut{Unfinished: unfinished}
 	rand.Read(m.Key[:])
 	var readErr error
@@ -303,11 +314,6 @@ func (d *SiteDir) End(ctx context.Context, out *record.Out, unfinished bool) err
 		}
 	}
 
-	last := NewSiteDir(d.cfg)
-	defer last.Close()
-	d.opening.Lock()
-	last.openedAt = d.openedAt
-	d.opening.Unlock()
 	_, err := last.call(ctx, func(wire.NodeID) *wire.OutRequest { return &wire.OutRequest{End: m} })
 	return errors.Join(err, readErr)
 }
