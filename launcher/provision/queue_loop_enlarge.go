@@ -116,7 +116,7 @@ func (l *queueLoop) reviewSize(info gat.QueueInfo, atLimit bool) {
 		if free == nil {
 			free = freeNodes{{Cores: q.FreeSlots}}
 		}
-		l.cancelSoon(l.queue.Sizes.Yield(free.roomFor(l.needs, d.sized().WorkersEach)))
+		l.queue.Sizes.Yield(free.roomFor(l.needs, d.sized().WorkersEach))
 	}
 }
 
@@ -144,7 +144,7 @@ func (l *queueLoop) requireLarge(reason string) bool {
 	}
 
 	l.changeSize(each, reason)
-	l.cancelSoon(l.queue.Sizes.Yield(sites.MaxPilots))
+	l.queue.Sizes.Yield(sites.MaxPilots)
 	return true
 }
 

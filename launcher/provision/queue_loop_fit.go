@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -139,13 +138,7 @@ func (l *queueLoop) noteSmall() {
 // replaceWaiting sizes the next pilots again, and cancels the waiting ones.
 func (l *queueLoop) replaceWaiting() {
 	l.fit()
-	l.cancelSoon(l.queue.Replace())
-}
-
-// cancelSoon cancels jobs that the queue has dropped, in the loop's next step.
-func (l *queueLoop) cancelSoon(ids []gat.JobID) {
-	l.withdraw(ids)
-	l.unwanted = append(l.unwanted, ids...)
+	l.queue.Replace()
 }
 
 // Resize sizes the next pilots of all queues for another job. Pilots with too little memory for one of its
@@ -177,7 +170,8 @@ func (l *queueLoop) resize() {
 		l.leastMemory = memory
 		tooSmall := l.queue.Useful()
 		l.queue.Drop(tooSmall)
-		l.cancelSoon(tooSmall)
+		l.withdraw(tooSmall)
+		l.cancelJobs(tooSmall)
 	}
 }
 

@@ -140,7 +140,7 @@ func (l *queueLoop) changeJob(needs sites.Needs) {
 	l.chooseSize(needs)
 
 	if !l.isEnlarged() || !asksForSame(before, d.sized()) {
-		l.cancelSoon(l.queue.Replace())
+		l.queue.Replace()
 	}
 }
 

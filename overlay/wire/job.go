@@ -179,6 +179,9 @@ type Claim struct {
 	LowPriority bool `cbor:"21,keyasint,omitempty"`
 
 	Lifetime Lifetime `cbor:"22,keyasint,omitzero"`
+
+	// BatchJob is the pilot's [Peer].Job. A claim may arrive before the hub has announced the pilot.
+	BatchJob string `cbor:"23,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -189,7 +192,13 @@ func (c *Claim) Validate() error {
 	if c.Workers == 0 || c.Workers > MaxSlots {
 		return invalidf("number of workers in a pilot's claim is out of range: %d", c.Workers)
 	}
-	return firstError(checkTime("lifetime of a claim", c.TTL), checkHubs(NodeID{}, c.Hubs), checkText("reason", c.NoNetwork, MaxReason), c.Lifetime.validate())
+	return firstError(
+		checkTime("lifetime of a claim", c.TTL),
+		checkHubs(NodeID{}, c.Hubs),
+		checkText("reason", c.NoNetwork, MaxReason),
+		checkText("batch job", c.BatchJob, MaxName),
+		c.Lifetime.validate(),
+	)
 }
 
 // A Lifetime is the time for which a pilot can run workers. The zero value means that no limit is known.

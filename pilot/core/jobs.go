@@ -32,14 +32,16 @@ type jobs struct {
 
 	primaries    []*primary // in order of submission
 	managerRoles []*managerRole
-	next         mono.Instant   // when tickJobs is due
-	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
-	dropped      []string       // see [DropSite]
-	idle         *idlePilots    // nil except on a hub whose launcher is away
+	next         mono.Instant      // when tickJobs is due
+	allotted     map[string]int    // maximum workers of one job, by site; see [Node.Allot]
+	dropped      []string          // see [DropSite]
+	droppedJobs  map[batchJob]bool // see [DropBatchJobs]
+	idle         *idlePilots       // nil except on a hub whose launcher is away
 }
 
 func (js *jobs) init(now mono.Instant, overlay *member.Node, ss *slots, takeTurns bool) {
 	*js = jobs{overlay: overlay, slots: ss, mandates: mandates{overlay}, next: now.Add(time.Hour)}
+	js.droppedJobs = make(map[batchJob]bool)
 	js.hosting = hosting{
 		overlay:     overlay,
 		slots:       ss,
@@ -231,7 +233,8 @@ func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Cl
 		more = min(more, max(0, most-p.Pilots.WorkersAt(site)))
 	}
 
-	if !p.AllowsSite(site) || js.isDropped(site) {
+	isLeaving := js.isDropped(site) || js.droppedJobs[batchJob{site, m.BatchJob}]
+	if !p.AllowsSite(site) || isLeaving {
 		more = 0
 	}
 	if int(m.Workers) <= more {

@@ -167,6 +167,7 @@ func (ss *slots) sendClaim(now mono.Instant, c *flood.Claim) {
 		Workers:     uint32(c.Workers()),
 		TTL:         max(0, c.Expires.Sub(now)),
 		Hubs:        ss.overlay.Hubs(),
+		BatchJob:    ss.overlay.Config.Job,
 		NoNetwork:   ss.noNetwork,
 		LowPriority: c.Borrowed,
 		Lifetime:    ss.span.At(now),

@@ -35,6 +35,18 @@ func DropSite(n *Node, now mono.Instant, site string) {
 	n.settle(now)
 }
 
+// A batchJob identifies a job of a site's scheduler.
+type batchJob struct{ site, id string }
+
+// DropBatchJobs gives no further workers to the pilots of batch jobs that the launcher n is cancelling. A scheduler may
+// start such a job before it gets the cancellation, and its pilot would then begin tasks that it cannot finish.
+// See TestJobStartsWhileItIsCancelled.
+func DropBatchJobs(n *Node, site string, ids []string) {
+	for _, id := range ids {
+		n.jobs.droppedJobs[batchJob{site, id}] = true
+	}
+}
+
 // ForgetSite tells the sweeps of the launcher n that a dropped site is clean, so that none of its nodes will report.
 func ForgetSite(n *Node, now mono.Instant, site string) {
 	for _, p := range n.jobs.primaries {

@@ -91,6 +91,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	}
 	q.checkCoreTime(&d, a)
 
+	q.cancelReplaced(&d)
 	q.Sizes.spareSurplus()
 	q.cancelSurplus(&d, a)
 	q.cancel(&d, func(j *job) bool { return j.isUseless() && a.due(j.keepUntil) })
@@ -149,6 +150,15 @@ func (q *Queue) checkRunning(d *Actions, a *alarm, j *job) {
 		j.slow = a.now
 		d.Slow = append(d.Slow, j.id)
 		a.set(a.now.Add(q.lim.Slow))
+	}
+}
+
+// cancelReplaced cancels the replaced jobs that still wait. A launcher that has just woken knows only their states from
+// before its sleep, and would otherwise cancel running pilots. See TestReplacedJobsThatHaveStartedContinue.
+func (q *Queue) cancelReplaced(d *Actions) {
+	q.cancel(d, func(j *job) bool { return j.replaced && j.isWaiting() })
+	for _, j := range q.order {
+		j.replaced = false
 	}
 }
 

@@ -132,6 +132,8 @@ type job struct {
 	mayHaveStarted bool // the launcher has been away since the scheduler last listed the job as queued
 	isAdopted      bool // a hub or a previous launcher has submitted the job, earlier than the field submitted says
 
+	replaced bool // the job is cancelled unless it turns out to have started; see [Queue.Replace]
+
 	unobserved bool // the job may have done its work and ended while no launcher was there
 	mayHaveRun bool // the job had not ended when the uncounted period began
 }
@@ -290,14 +292,13 @@ func (q *Queue) RetryOne() {
 	q.ordinary.pausedUntil = time.Time{}
 }
 
-// Replace drops the jobs that wait in the queue, so that new ones are submitted at once. The caller must cancel the
-// returned jobs at the scheduler.
-func (q *Queue) Replace() []gat.JobID {
-	ids := q.ids((*job).isWaiting)
-	q.Drop(ids)
+// Replace makes [Queue.Next] cancel the jobs that wait in the queue, and submit new ones at once.
+func (q *Queue) Replace() {
+	for _, j := range q.order {
+		j.replaced = j.isWaiting()
+	}
 	q.ordinary.pausedUntil = time.Time{}
 	q.Sizes.smallFirst = false
-	return ids
 }
 
 // An Outlook says whether a site's pilots can be expected to run.

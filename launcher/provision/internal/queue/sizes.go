@@ -331,9 +331,9 @@ func (s *Sizes) makePlace(d *Actions, now time.Time) {
 }
 
 // Yield gives the places of up to n undersized pilots to waiting ordinary ones, at a site that limits the running jobs. Those
-// pilots finish their tasks and leave. The caller must cancel the returned jobs, which would take the places first.
+// pilots finish their tasks and leave. [Queue.Next] cancels the waiting small ones, which would take the places first.
 // See TestUndersizedPilotsYield.
-func (s *Sizes) Yield(n int) []gat.JobID {
+func (s *Sizes) Yield(n int) {
 	q := s.q
 	yielded := 0
 	for _, j := range slices.Backward(q.order) {
@@ -343,13 +343,15 @@ func (s *Sizes) Yield(n int) []gat.JobID {
 		}
 	}
 	if yielded == 0 {
-		return nil
+		return
 	}
 
 	s.smallFirst = false
-	waiting := q.ids(func(j *job) bool { return j.small && j.isWaiting() })
-	q.Drop(waiting)
-	return waiting
+	for _, j := range q.order {
+		if j.small && j.isWaiting() {
+			j.replaced = true
+		}
+	}
 }
 
 // spare marks the job's pilots as spared.

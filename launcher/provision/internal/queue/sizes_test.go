@@ -287,13 +287,10 @@ func TestUndersizedPilotsYield(t *testing.T) {
 	x.listAtJobLimit(slices.Concat(large, small[2:])...)
 	x.want(queue.Actions{})
 
-	if got := x.Sizes.Yield(0); got != nil {
-		t.Errorf("without room for a large pilot, the jobs %v are cancelled", got)
-	}
-	if got := x.Sizes.Yield(1); !slices.Equal(got, small[2:]) {
-		t.Errorf("the jobs %v are cancelled, want the waiting small ones", got)
-	}
+	x.Sizes.Yield(0)
 	x.want(queue.Actions{})
+	x.Sizes.Yield(1)
+	x.want(queue.Actions{Cancel: small[2:]})
 	x.wantSpared(small[1])
 
 	x.connect(4, large[0])
@@ -328,9 +325,23 @@ func TestOutlookAwaitsListing(t *testing.T) {
 	}
 
 	x.Replace()
+	x.want(queue.Actions{Cancel: []gat.JobID{id}, Submit: 1})
 	if got := x.Outlook(); got != queue.Unlisted {
 		t.Errorf("while the job is being replaced, the outlook is %v, want %v", got, queue.Unlisted)
 	}
+}
+
+// The size changes just after a sleep, in which one of two jobs has started.
+func TestReplacedJobsThatHaveStartedContinue(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 2})
+	ids := x.submit(2)
+	x.Slept(x.now)
+	x.Replace()
+	x.want(queue.Actions{})
+
+	x.Listed(x.now, []gat.JobStatus{{ID: ids[0], State: gat.Running}, {ID: ids[1], State: gat.Queued}})
+	x.Resume(x.now)
+	x.want(queue.Actions{Cancel: ids[1:], Submit: 1})
 }
 
 // The pilots that a hub has submitted connect before the launcher learns that they are small.
