@@ -646,6 +646,11 @@ func (js *jobs) receiveSiteTasks(now mono.Instant, from wire.NodeID, site string
 	if sweep := p.Sweep(); sweep != nil {
 		sweep.WithholdAt(now, site, m.Tasks.Ranges())
 		sweep.Place(now, m.Share.Ranges())
+
+		// No pilot will report from a site whose pilots are all queued. See TestQueuedSiteConfirms.
+		if len(m.Tasks) == 0 && len(m.Finished) == 0 {
+			sweep.Dispatcher().Takeover.SiteAnswers(now, site)
+		}
 	}
 }
 

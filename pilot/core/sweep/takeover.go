@@ -183,6 +183,20 @@ func (tk *Takeover) admitLateSite(now mono.Instant, site string) {
 	}
 }
 
+// SiteAnswers ends the wait for a site of the previous launcher whose hub knows of no tasks or results there.
+func (tk *Takeover) SiteAnswers(now mono.Instant, site string) {
+	if slices.Contains(tk.unheard, site) {
+		tk.noteReport(now, site)
+	}
+}
+
+// noteReport gives the other nodes of a site time to report, and then stops waiting for that site.
+func (tk *Takeover) noteReport(now mono.Instant, site string) {
+	tk.admitLateSite(now, site)
+	tk.extendRollCall(now)
+	tk.roll.absent = slices.DeleteFunc(tk.roll.absent, func(absent string) bool { return absent == site })
+}
+
 // Rejoin takes over the tasks of a node that has worked for the sweep's previous primary. It returns the node's
 // term, a counter that grows each time the node's tasks are requeued, and whether the message was new. A term of 0
 // means that the node gets no answer now. [Dispatcher.Meet] must be called first.
@@ -196,12 +210,9 @@ func (tk *Takeover) Rejoin(now mono.Instant, id wire.NodeID, m *wire.Rejoin) (te
 		return 0, false
 	}
 
-	site := tk.sites[id]
 	if !p.guest {
-		tk.admitLateSite(now, site)
-		tk.extendRollCall(now)
+		tk.noteReport(now, tk.sites[id])
 	}
-	tk.roll.absent = slices.DeleteFunc(tk.roll.absent, func(absent string) bool { return absent == site })
 
 	if len(p.gathers) > 0 { // wait until the pending downloads from this node have finished or failed
 		return 0, false
