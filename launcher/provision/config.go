@@ -99,8 +99,11 @@ type Deps struct {
 	// unless this launcher has taken over.
 	Earlier map[string]*record.EarlierSite
 
-	// OnlyCollects is set if the job that is taken over has ended. Only the sites in Earlier are then used.
+	// OnlyCollects is set if the job that is taken over has ended. Only OutSite and the sites in Earlier are then used.
 	OnlyCollects bool
+
+	// OutSite is the site with the output directory of the job that is taken over, if that is not on this machine.
+	OutSite string
 }
 
 // Demand reports the total needs of a session's jobs. Its methods must not block.

@@ -43,7 +43,8 @@ type Provisioner struct {
 	work context.Context // when this context ends, all operations that create remote resources are cancelled
 	halt context.CancelFunc
 
-	resized atomic.Pointer[sites.Needs] // the argument of the last call of Resize, or nil
+	resized     atomic.Pointer[sites.Needs] // the argument of the last call of Resize, or nil
+	nextWorkers atomic.Int64                // see [Provisioner.ExpectWorkers]
 
 	renting     context.Context // when this context ends, no further instances are rented
 	stopRenting context.CancelCauseFunc
@@ -211,7 +212,7 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 
 	var detect func(context.Context, sites.Needs) error
 	switch site := pending.request.Site; {
-	case (p.deps.OnlyCollects || p.IsDropped(site.Name)) && !pending.rediscover: // the site must not be contacted
+	case p.isUnused(site.Name): // the site must not be contacted
 	case site.MayHaveScheduler:
 		detect = pending.detect
 	case site.MayRefuseShell() && site.After == 0: // a deferred site must not be contacted yet
@@ -229,6 +230,17 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 		added()
 		s.run(s.work, err)
 	}
+}
+
+// isUnused reports whether a site has no resources of a previous launcher, and this one has no use for it.
+func (p *Provisioner) isUnused(name string) bool {
+	if p.deps.Earlier[name] != nil {
+		return false
+	}
+
+	// The results at other sites can be delivered only through the hub of OutSite. See TestAttachDeliversToCleanSite.
+	hasNoWork := p.deps.OnlyCollects && name != p.deps.OutSite
+	return hasNoWork || p.IsDropped(name)
 }
 
 // connect records the site's login in the ledger, and logs in.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -36,8 +37,17 @@ func (p *Provisioner) needsOfNewSite() sites.Needs {
 	if resized := p.resized.Load(); resized != nil {
 		needs.Workers = max(needs.Workers, resized.Workers)
 	}
+	needs.Workers = max(needs.Workers, int(p.nextWorkers.Load()))
+
+	if out := p.deps.OutSite; p.deps.OnlyCollects && p.deps.Earlier[out] == nil {
+		needs.HubOnly = append(slices.Clip(needs.HubOnly), out)
+	}
 	return needs
 }
+
+// ExpectWorkers sizes the sites that are added from now on for at least n workers. It is for a call of
+// [Provisioner.SetWorkers] that must wait for their logins, because the size of a cloud cannot change later.
+func (p *Provisioner) ExpectWorkers(n int) { p.nextWorkers.Store(int64(n)) }
 
 // FollowSweeps is like [Provisioner.SetWorkers] for a session that grows. Call it when the demand of a sweep has changed.
 func (p *Provisioner) FollowSweeps() {

@@ -317,7 +317,7 @@ func (s *Site) Deserted() bool { return s.deserted.Load() && !s.Searching() }
 
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {
-	if (s.deps.OnlyCollects || s.isDropped()) && s.earlier == nil {
+	if s.owner.isUnused(s.Name()) {
 		return nil // the site has no results
 	}
 	if s.traits.Deferred && s.earlier == nil {

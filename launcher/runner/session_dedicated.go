@@ -104,6 +104,7 @@ func pilotsFor(j *jobRun) session.Pilots {
 		JobNetwork: mayHaveNetwork(&j.job, j.cfg.Sites),
 		Cloud:      cloudAccount(j.cfg, &j.job, j.app),
 		Stay:       j.job.MaxMemory > 0,
+		OutSite:    j.job.SiteOut.Site,
 	}
 	pilots.Needs.Remaining = j.plan.Traits().Remaining
 	return pilots

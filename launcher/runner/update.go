@@ -57,6 +57,11 @@ func (r *Runner) applyUpdate(ctx context.Context, run string, u control.Update, 
 
 	// The other changes may rely on the new sites, so they are made only if the logins succeed.
 	if len(u.Add) > 0 {
+		workers := 0
+		if u.Jobs != nil {
+			workers = sweep.Workers(j.job.Sweep, *u.Jobs)
+		}
+		r.session.ExpectWorkers(workers)
 		if err := r.addAndLogIn(ctx, u.Add, client); err != nil {
 			return nil, err
 		}

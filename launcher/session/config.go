@@ -66,6 +66,8 @@ type Pilots struct {
 	// RequiredWalltime equals Walltime if the user has chosen that time. Otherwise it is zero.
 	RequiredWalltime time.Duration
 
+	OutSite string // see [provision.Deps].OutSite
+
 	Programs   []string // programs that the job needs; a pilot exits unless all are on its PATH
 	Paths      []string // paths that the job needs; a host gets no pilots if it lacks one that another host has
 	JobNetwork bool     // pilots check that they can give a job a network of its own

@@ -172,6 +172,7 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 		Earlier:      s.earlier,
 
 		OnlyCollects: cfg.Resumed != "" && cfg.Keys.Jobs[cfg.Resumed].Ended != "",
+		OutSite:      pilots.OutSite,
 	})
 }
 

@@ -137,6 +137,9 @@ func (s *Session) SizeNote(job sites.Needs, allows func(site string) bool) strin
 // SetWorkers makes queues provide pilots for another number of workers; see [provision.Provisioner.SetWorkers].
 func (s *Session) SetWorkers(n int) { s.provisioner.SetWorkers(n) }
 
+// ExpectWorkers calls [provision.Provisioner.ExpectWorkers].
+func (s *Session) ExpectWorkers(n int) { s.provisioner.ExpectWorkers(n) }
+
 // FollowSweeps calls [provision.Provisioner.FollowSweeps].
 func (s *Session) FollowSweeps() { s.provisioner.FollowSweeps() }
 

@@ -533,6 +533,29 @@ func TestAttachAwaitsPilotOfDeadHub(t *testing.T) {
 	}
 }
 
+// The run was stopped while one site was unreachable, and has cleaned up the site with its output directory.
+func TestAttachDeliversToCleanSite(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		lab := w.Host("lab", 1)
+		solo := w.Host("solo", 1)
+		w.Host("other", 1).Spare() // the command then names both sites, and does not run only at lab
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 20 * second, OutAt: "lab"})
+		sweep.AwaitReady(lab, solo)
+
+		go solo.Nodes[0].Disconnect(3 * minute)
+		w.Sleep(40 * second)
+		sweep.Abort()
+		sweep.Wait()
+		w.Require(len(sweep.Leftovers(lab)) == 0, "lab still has %v", sweep.Leftovers(lab))
+
+		w.Sleep(3 * minute)
+		sweep.Fetch()
+		w.Require(sweep.Starts() == 2, "%d starts, want 2", sweep.Starts())
+		requireClean(w, sweep, solo)
+		requireClean(w, sweep, lab)
+	})
+}
+
 // The hub has died, so a result ends with the lifetime of its instance. The pilot on the other instance repeats the task.
 func TestTaskIsRepeatedAfterEndOfInstance(t *testing.T) {
 	runCostly(t, func(w *world.World) {

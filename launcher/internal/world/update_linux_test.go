@@ -448,11 +448,14 @@ func TestUpdateInGrowingSession(t *testing.T) {
 		update(w, sweep, control.Update{Jobs: new(3)})
 		w.CloseLaptop(90 * time.Second)
 		w.Require(sweep.MostAtOnce(0) == 3, "%d tasks have run at once, want 3", sweep.MostAtOnce(0))
-		w.Sleep(45 * time.Second) // an update soon after a sleep would report the site as unconfirmed
 
-		update(w, sweep, control.Update{Pilots: map[string]int{"das": 2}})
+		// The launcher has not heard of the new pilots yet, and cannot give the hub another order at once.
+		reply, err := sweep.Update(control.Update{Pilots: map[string]int{"das": 2}})
+		w.Require(err == nil && slices.Equal(reply.Unaware, []string{"das"}), "got %+v, %v; want a warning about das", reply, err)
+		w.Sleep(30 * time.Second)
 		changed := w.Elapsed()
 		sweep.Succeeds()
+		w.Require(sweep.Starts() == 12, "%d starts, want 12", sweep.Starts())
 		w.Require(sweep.MostAtOnce(changed) == 2, "%d tasks have run at once, want 2", sweep.MostAtOnce(changed))
 		session.Down()
 	})
@@ -550,5 +553,68 @@ func TestCleanSiteIsNotAwaited(t *testing.T) {
 		cancelled := w.Elapsed()
 		run.Wait()
 		w.Require(w.Elapsed()-cancelled < 130*time.Second, "the run has ended after %v", w.Elapsed()-cancelled)
+	})
+}
+
+// A hub confirms a change also if all its pilots are still queued.
+func TestQueuedSiteConfirms(t *testing.T) {
+	atAnyTime(t, func(w *world.World, then func(*world.Launch, time.Duration)) {
+		solo := w.Host("solo", 1)
+		das := w.Cluster("das", 2)
+		go das.Occupy(time.Hour)
+		run := w.Start(world.Job{Tasks: 5, Takes: 2 * time.Minute})
+		run.AwaitReady(solo, das)
+		then(run, 90*time.Second)
+		w.Sleep(15 * time.Second)
+
+		update(w, run, control.Update{Jobs: new(1)})
+		reply, err := run.Cancel(control.CancelRequest{Selector: []string{"state=waiting"}})
+		w.Require(err == nil && reply.Changed > 0 && len(reply.Unaware) == 0, "cancel: got %+v, %v", reply, err)
+		run.Wait()
+	})
+}
+
+// The next launcher finishes a move that its predecessor has begun.
+func TestAttachAfterMove(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		solo := w.Host("solo", 2).Spare()
+		go das.Occupy(time.Hour)
+		run := w.Start(world.Job{Tasks: 4, Takes: 15 * time.Second})
+		run.AwaitReady(das)
+		update(w, run, control.Update{Add: solo.Entry(), Drop: []string{"das"}})
+		run.Launcher().Kill()
+		w.Sleep(10 * time.Second)
+
+		attached := w.Elapsed()
+		w.Require(run.Attach(), "the run cannot be taken over")
+		run.AwaitStarts(4)
+		w.Require(w.Elapsed()-attached < 30*time.Second, "the tasks have started after %v", w.Elapsed()-attached)
+		run.Succeeds()
+	})
+}
+
+func TestAddCloudWithHigherLimit(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		solo := w.Host("solo", 1)
+		sky := w.Cloud("sky", 50*iaas.Dollar, "after = '1s'").Spare()
+		run := w.Start(world.Job{Tasks: 4, AtOnce: 1, Takes: 3 * time.Minute})
+		run.AwaitReady(solo)
+
+		update(w, run, control.Update{Add: sky.Entry(), Jobs: new(4)})
+		run.Succeeds()
+		w.Require(run.MostAtOnce(0) == 4, "%d tasks have run at once, want 4", run.MostAtOnce(0))
+	})
+}
+
+// The scheduler starts a surplus job before it gets the cancellation. Its pilot must not begin a task.
+func TestJobStartsWhileItIsCancelled(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		delays := world.Slowness{Login: 660 * time.Millisecond, Scheduler: 2200 * time.Millisecond}
+		w.Hosts("lab", 3).SlowDown(delays)
+		w.Cluster("das", 3).SlowDown(delays)
+		run := w.Start(world.Job{Tasks: 5, Takes: time.Minute})
+		run.Succeeds()
+		w.Require(run.Starts() == 5, "%d starts, want 5", run.Starts())
 	})
 }
