@@ -33,74 +33,90 @@ var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInter
 // wait waits until the job or ctx ends. A request to stop at once kills the workers, but the job then still has a moment
 // to download its finished results.
 func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) {
-	var timeout, checkOffline <-chan time.Time
-	late := false
-	graceful := stop.Graceful
-	requested := j.requests.Graceful
+	select {
+	case over := <-j.primary.ended:
+		return over, j.causeOf(over)
+	case <-ctx.Done():
+		return interrupted, nil
+	case <-stop.Graceful:
+	case <-stop.Now:
+	case <-j.requests.Graceful:
+	case <-j.requests.Now:
+	}
+
+	j.record.Journal.SetStopping()
+	j.primary.stop(job.Interrupted, true)
+	j.outputs.StopWaiting()
+	return j.waitWhileStopping(ctx, stop)
+}
+
+// waitWhileStopping waits for the end of a job that is being stopped. After a timeout it stops the downloads, and after a
+// second one it gives up the remaining results.
+func (j *jobRun) waitWhileStopping(ctx context.Context, stop Stopper) (core.JobEnded, error) {
+	stopDownloads := timing.After(ctx, stopTimeout)
+	var giveUp <-chan time.Time // set when the downloads have been stopped
+	checkOffline := timing.After(ctx, offlineCheck)
 	now := stop.Now
 	requestedNow := j.requests.Now
-	end := func() {
-		if timeout == nil {
-			timeout = timing.After(ctx, stopTimeout)
-			checkOffline = timing.After(ctx, offlineCheck)
-			j.record.Journal.SetStopping()
-			j.primary.stop(job.Interrupted, true)
-			j.outputs.StopWaiting()
-		}
-	}
+
 	hurry := func() {
-		end()
-		j.hurried = true
 		now = nil
 		requestedNow = nil
+		j.hurried = true
 		j.primary.hurry()
-		if !late {
-			timeout = timing.After(ctx, hurryTimeout)
+		if giveUp == nil {
+			stopDownloads = timing.After(ctx, hurryTimeout)
 		}
+	}
+	if closed(now) || closed(requestedNow) { // also if the job has ended meanwhile
+		hurry()
 	}
 
 	for {
 		select {
 		case over := <-j.primary.ended:
-			err := j.demand.Cause(over)
-			wrongModel := j.job.Request.Spec.GPUModel != "" && j.demand.AllFailedWith(host.ErrNoGPUModel)
-			if err != nil && !j.hasStarted() && wrongModel {
-				err = &inputs.UsageError{Err: err}
-			}
-			return over, err
-		case <-graceful:
-			graceful = nil
-			end()
-		case <-requested:
-			requested = nil
-			end()
-		case <-timeout:
-			if !late {
-				late = true
-				if j.outputs.StopReceiving() || !j.hurried {
-					timeout = timing.After(ctx, leaveTimeout)
-					continue
-				}
-			}
-			j.cutShort = true
-			j.primary.stop(job.Interrupted, false)
-			if j.hurried {
-				return interrupted, nil
-			}
-		case <-checkOffline:
-			checkOffline = timing.After(ctx, offlineCheck)
-			if j.waitsInVain(ctx) {
-				j.cutShort = true
-				j.primary.stop(job.Interrupted, false)
-			}
+			return over, j.causeOf(over)
+		case <-ctx.Done():
+			return interrupted, nil
 		case <-now:
 			hurry()
 		case <-requestedNow:
 			hurry()
-		case <-ctx.Done():
-			return interrupted, nil
+		case <-checkOffline:
+			checkOffline = timing.After(ctx, offlineCheck)
+			if j.waitsInVain(ctx) {
+				j.stopCollecting()
+			}
+		case <-stopDownloads:
+			wasReceiving := j.outputs.StopReceiving()
+			if j.hurried && !wasReceiving {
+				j.stopCollecting()
+				return interrupted, nil
+			}
+			giveUp = timing.After(ctx, leaveTimeout)
+		case <-giveUp:
+			j.stopCollecting()
+			if j.hurried {
+				return interrupted, nil
+			}
 		}
 	}
+}
+
+// stopCollecting ends a job that is being stopped without the results that are still at the sites.
+func (j *jobRun) stopCollecting() {
+	j.cutShort = true
+	j.primary.stop(job.Interrupted, false)
+}
+
+// causeOf returns the error that explains the end of a job, or nil.
+func (j *jobRun) causeOf(end core.JobEnded) error {
+	err := j.demand.Cause(end)
+	noHostHasModel := j.job.Request.Spec.GPUModel != "" && j.demand.AllFailedWith(host.ErrNoGPUModel)
+	if err != nil && !j.hasStarted() && noHostHasModel {
+		return &inputs.UsageError{Err: err}
+	}
+	return err
 }
 
 // waitsInVain reports whether a job that is being stopped waits only for sites that this machine cannot reach, because
