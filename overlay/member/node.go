@@ -186,10 +186,6 @@ func (n *Node) HubLinks(hub wire.NodeID) []wire.HubLink { return n.routing.hubLi
 // that node.
 func (n *Node) AddLocation(at wire.Address) { n.routing.addLocation(at) }
 
-// HasOwnHub reports whether the node at the other end of a link receives broadcast messages from another
-// hub, so that this node need not forward them to it.
-func (n *Node) HasOwnHub(l *Link) bool { return n.peers.hasOwnHub(l) }
-
 // Flood sends a message to all neighbours except the one it came from and those that get it from another
 // hub. A pilot that does not relay sends only its own messages.
 func (n *Node) Flood(from wire.NodeID, m wire.Message) { n.peers.flood(from, m) }

@@ -330,7 +330,8 @@ func (ps *peers) flood(from wire.NodeID, m wire.Message) {
 	}
 }
 
-// hasOwnHub implements [Node.HasOwnHub].
+// hasOwnHub reports whether the node at the other end of a link receives broadcast messages from another hub, so that
+// this node need not forward them to it.
 func (ps *peers) hasOwnHub(l *Link) bool {
 	if l.Peer.Role != wire.RolePilot {
 		return l.Routed

@@ -60,11 +60,6 @@ func (h *Host) RunIn(ctx context.Context, d Dir, s DirScript, stdin io.Reader, a
 	return out, err
 }
 
-// StartIn is like [Host.RunIn], but returns the running process.
-func (h *Host) StartIn(ctx context.Context, d Dir, s DirScript, args ...string) (gat.Process, error) {
-	return h.Gat.Run(ctx, gat.Command{Argv: s.argv(d, args...)})
-}
-
 // Scripts for single files of a [Dir].
 var (
 	WriteScript = InDir(`# Writes standard input to the file $1, if it has $2 bytes.
