@@ -13,7 +13,7 @@
 // These describe where and how a node runs:
 //
 //	boot       the record with which the launcher starts a pilot or hub
-//	host       the host's policy, load, clock and session directory
+//	host       the host's policy, load, GPUs, clock and session directory
 //	guest      starts a pilot for the owner of a machine, who has joined by invitation
 //
 // These start and confine a worker:

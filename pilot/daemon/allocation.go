@@ -1,9 +1,9 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
@@ -173,83 +174,36 @@ func (a allocation) check(ctx context.Context, b *boot.Record, env *executor.Env
 
 // gpus returns the devices that the pilot offers. It returns an error if the startup configuration b
 // requests a GPU model that the host does not have.
-func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, error) {
+func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]gpu.Device, error) {
 	if b.Guest != nil && b.GPUs == 0 {
 		return nil, nil // a guest lends only the GPUs that its owner has asked for
 	}
-	all := a.devices("/", os.LookupEnv, b.GPUs)
-	if b.GPUModel == "" {
-		return all, nil
-	}
-
 	ctx, cancel := executor.WithPatience(ctx, executor.Patience(b), gpuTools)
 	defer cancel()
-	found, rest, err := load.GPUsOfModel(ctx, all, b.GPUModel)
-	if err != nil {
-		return nil, err
-	}
-	if len(found) == 0 {
-		return nil, boot.MissingGPU(b.GPUModel, rest)
-	}
-	return found, nil
+	return a.devices(ctx, b, "/", os.LookupEnv)
 }
 
-// devices returns the GPUs that the pilot may use. If the environment lists GPUs, it returns those.
-// Otherwise it returns all GPUs of the host, except in a batch job for which the site requested none. It
-// returns at most limit devices; 0 means no limit.
-func (a allocation) devices(root string, lookup func(string) (string, bool), limit int) []process.GPU {
-	found, isListed := listedGPUs(lookup)
-	isJobWithoutGPUs := a.inJob() && limit <= 0
+// devices returns the GPUs that the environment lists. Without a list it returns those of the host, except in a batch
+// job for which the site requested none. It keeps only the model and the number that b asks for.
+func (a allocation) devices(ctx context.Context, b *boot.Record, root string, lookup gpu.Lookup) (found []gpu.Device, err error) {
+	found, isListed := gpu.Granted(root, lookup)
+	isJobWithoutGPUs := a.inJob() && b.GPUs <= 0
 	if !isListed && !isJobWithoutGPUs {
-		found = process.HostGPUs(root)
-	}
-
-	if limit > 0 && len(found) > limit {
-		found = found[:limit]
-	}
-	return found[:min(len(found), boot.MaxGPUs)]
-}
-
-// listedGPUs returns the devices in the first variable for GPUs that is set, and reports whether there is one. An empty
-// variable means that the pilot may use no device.
-func listedGPUs(lookup func(string) (string, bool)) ([]process.GPU, bool) {
-	for _, name := range []string{"GAT_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
-		if list, ok := lookup(name); ok {
-			return parseGPUs(list), true
+		found, err = gpu.OfHost(ctx, root)
+		if err != nil {
+			return nil, err
 		}
 	}
-	return nil, false
-}
 
-// parseGPUs parses a device list in the format of CUDA_VISIBLE_DEVICES. The first invalid entry ends the
-// list.
-func parseGPUs(list string) []process.GPU {
-	var found []process.GPU
-	for id := range strings.SplitSeq(list, ",") {
-		id = strings.TrimSpace(id)
-		if !isGPU(id) {
-			break
+	if b.GPUModel != "" {
+		var others []string
+		found, others, err = load.GPUsOfModel(ctx, found, b.GPUModel)
+		if err != nil {
+			return nil, err
 		}
-		gpu := process.GPU{CUDA: id, ROCR: id}
-		if !slices.Contains(found, gpu) && len(found) < boot.MaxGPUs {
-			found = append(found, gpu)
+		if len(found) == 0 {
+			return nil, boot.MissingGPU(b.GPUModel, others)
 		}
 	}
-	return found
-}
-
-// isGPU reports whether id names a device: a number, or a name such as GPU-1a2b or MIG-GPU-1a2b/1/0.
-func isGPU(id string) bool {
-	invalid := func(r rune) bool {
-		letter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
-		digit := '0' <= r && r <= '9'
-		return !letter && !digit && !strings.ContainsRune("-_/.:", r)
-	}
-	if len(id) > 128 || strings.ContainsFunc(id, invalid) {
-		return false
-	}
-	if _, err := strconv.ParseUint(id, 10, 32); err == nil {
-		return true
-	}
-	return strings.HasPrefix(id, "GPU-") || strings.HasPrefix(id, "MIG-")
+	return found[:min(len(found), cmp.Or(b.GPUs, boot.MaxGPUs))], nil
 }

@@ -3,8 +3,6 @@
 package daemon
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu/gputest"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -95,14 +95,7 @@ func TestOffer(t *testing.T) {
 
 func TestDevices(t *testing.T) {
 	t.Parallel()
-	root := t.TempDir()
-	for _, name := range []string{"dev/nvidia0", "dev/nvidia10", "dev/nvidia2", "dev/nvidiactl", "dev/nvidia-uvm"} {
-		path := filepath.Join(root, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		touch(t, path)
-	}
+	root := gputest.Host{NVIDIA: []gputest.Card{{Minor: 0}, {Minor: 10}, {Minor: 2}}}.Root(t)
 	job := allocation{job: "1"}
 	for name, c := range map[string]struct {
 		given allocation
@@ -110,18 +103,19 @@ func TestDevices(t *testing.T) {
 		limit int
 		want  string
 	}{
-		"no scheduler":                {allocation{}, nil, 0, "0 2 10"},
-		"limited to two":              {allocation{}, nil, 2, "0 2"},
+		"no scheduler":                {allocation{}, nil, 0, "0 1 2"},
+		"limited to two":              {allocation{}, nil, 2, "0 1"},
 		"granted":                     {job, []string{"GAT_GPUS", "1,3", "CUDA_VISIBLE_DEVICES", "0"}, 0, "1 3"},
 		"granted none":                {job, []string{"GAT_GPUS", ""}, 4, ""},
 		"CUDA variable":               {job, []string{"CUDA_VISIBLE_DEVICES", "GPU-8932f937-d72c, MIG-GPU-1a/1/0"}, 0, "GPU-8932f937-d72c MIG-GPU-1a/1/0"},
 		"ROCm variable":               {job, []string{"ROCR_VISIBLE_DEVICES", "2"}, 0, "2"},
 		"Slurm's NoDevFiles":          {job, []string{"CUDA_VISIBLE_DEVICES", "NoDevFiles"}, 0, ""},
 		"invalid entry ends the list": {job, []string{"CUDA_VISIBLE_DEVICES", "0,-1,1"}, 0, "0"},
+		"long UUID":                   {job, []string{"GAT_GPUS", "GPU-x,GPU-" + strings.Repeat("y", 200)}, 0, "GPU-x"},
 		"duplicate":                   {job, []string{"GAT_GPUS", "0,0,1"}, 0, "0 1"},
 		"shell syntax":                {job, []string{"GAT_GPUS", "0;rm,$(x)"}, 0, ""},
 		"job without GPU variables":   {job, nil, 0, ""},
-		"job that requested two":      {job, nil, 2, "0 2"},
+		"job that requested two":      {job, nil, 2, "0 1"},
 		"allocation above the limit":  {job, []string{"GAT_GPUS", "0,1,2"}, 1, "0"},
 	} {
 		lookup := func(name string) (string, bool) {
@@ -132,19 +126,28 @@ func TestDevices(t *testing.T) {
 			}
 			return "", false
 		}
+		devices, err := c.given.devices(t.Context(), &boot.Record{GPUs: c.limit}, root, lookup)
 		var got []string
-		for _, g := range c.given.devices(root, lookup, c.limit) {
-			if g.CUDA != g.ROCR {
-				t.Errorf("%s: %+v", name, g)
-			}
-			got = append(got, g.CUDA)
+		for _, d := range devices {
+			got = append(got, string(d.Name))
 		}
-		if strings.Join(got, " ") != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+		if err != nil || strings.Join(got, " ") != c.want {
+			t.Errorf("%s: %q, %v; want %q", name, got, err, c.want)
 		}
 	}
-	if got := parseGPUs(strings.Repeat("GPU-x,", 10) + "GPU-" + strings.Repeat("y", 200)); len(got) != 1 {
-		t.Errorf("parseGPUs returned %d devices, want 1", len(got))
+}
+
+// The site's limit counts only the devices of the requested model.
+func TestDevicesOfModel(t *testing.T) {
+	host := gputest.Host{NVIDIA: []gputest.Card{
+		{Model: "T400", Minor: 1},
+		{Model: "A100-40GB", Minor: 0, Speed: 1},
+		{Model: "A100-80GB", Minor: 2, Speed: 2},
+	}}
+	host.InstallTools(t)
+	found, err := allocation{}.devices(t.Context(), &boot.Record{GPUs: 1, GPUModel: "a100"}, host.Root(t), gpu.In(nil))
+	if got := host.Sees(gpu.Environ(nil, found, found, false)); err != nil || got != "A100-40GB" {
+		t.Errorf("the pilot's devices are %q, %v; want the first A100", got, err)
 	}
 }
 

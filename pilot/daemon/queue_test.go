@@ -410,7 +410,7 @@ func TestWorkersGetSeparateGPUs(t *testing.T) {
 	w.run(w.unpackJob(b, "GAT_JOB=1", "GAT_GPUS=GPU-a,GPU-b,GPU-c,GPU-d", "HIP_VISIBLE_DEVICES=0"))
 	// The second attempts wait for each other, which proves that they run at the same time.
 	met := t.TempDir()
-	script := `echo $CUDA_VISIBLE_DEVICES; test "$CUDA_VISIBLE_DEVICES" = "$ROCR_VISIBLE_DEVICES" && test -z "$HIP_VISIBLE_DEVICES"; s=$?
+	script := `echo $CUDA_VISIBLE_DEVICES; test -z "$ROCR_VISIBLE_DEVICES$HIP_VISIBLE_DEVICES"; s=$?
 [ $ZORILLA_ATTEMPT -gt 1 ] || exec kill -9 $$
 : >"$1/$ZORILLA_RANK"
 until [ -e "$1/0" ] && [ -e "$1/1" ]; do sleep 0.05; done

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/held"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/hub"
@@ -27,7 +28,7 @@ import (
 type workers struct {
 	executor *executor.Executor
 	offer    wire.Offer
-	gpus     []process.GPU
+	gpus     []gpu.Device
 }
 
 // newWorkers measures the host and creates the executor.

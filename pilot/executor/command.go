@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/pythonhook"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/pilot/process/wincmd"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -85,7 +86,7 @@ func (e *enclosure) baseEnvironment(ctx context.Context) ([]string, error) {
 
 	switch {
 	case e.plan.Root.IsImage(): // a scheduler may have withheld the host's GPUs
-		env = slices.DeleteFunc(env, func(kv string) bool { return !selectsGPUs(kv) })
+		env = slices.DeleteFunc(env, func(kv string) bool { return !gpu.IsVariable(kv) })
 	case e.plan.IsSandboxed():
 		env = e.forSandbox(env)
 	}

@@ -6,13 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
-	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -26,8 +25,9 @@ func exposeDevices(ctx context.Context, w workerSettings, l *launch) (func(), er
 		return nil, nil
 	}
 
+	reserved := l.x.gpus.devices(w.gpus)
 	if l.plan.IsSandboxed() {
-		devices, err := deviceFiles(l.x.GPUs, w.gpus, l.plan.Mounts.Anonymous)
+		devices, err := deviceFiles(reserved, l.plan.Mounts.Anonymous)
 		if err != nil {
 			return nil, unfit(err)
 		}
@@ -35,7 +35,7 @@ func exposeDevices(ctx context.Context, w workerSettings, l *launch) (func(), er
 			l.expose(device, readWrite)
 		}
 	}
-	if !l.plan.Root.IsImage() || l.x.GPUs[w.gpus[0]].CUDA == "" {
+	if !l.plan.Root.IsImage() || !gpu.HasNVIDIA(reserved) {
 		return nil, nil
 	}
 
@@ -81,25 +81,23 @@ func nvidiaDriver(env []string) (files []string) {
 	return files
 }
 
-// errSharedDevice reports a GPU that has no device file of its own, such as one of AMD.
-var errSharedDevice = errors.New("the host's owner allows only GPUs that are numbered NVIDIA devices")
+// errSharedDevice reports a GPU that has no device file of its own, such as one of AMD or a MIG instance.
+var errSharedDevice = errors.New("the host's owner allows only whole NVIDIA cards")
 
 // deviceFiles returns the device files of all GPUs. If only is set, it returns those of the reserved GPUs, and those
 // that all NVIDIA GPUs need.
-func deviceFiles(all []process.GPU, reserved []int, only bool) ([]string, error) {
+func deviceFiles(reserved []gpu.Device, only bool) ([]string, error) {
 	if !only {
 		devices, _ := filepath.Glob("/dev/nvidia*") // the pattern is valid
 		return append(devices, "/dev/kfd", "/dev/dri"), nil
 	}
 
 	devices := []string{"/dev/nvidiactl", "/dev/nvidia-uvm", "/dev/nvidia-uvm-tools"}
-	for _, i := range reserved {
-		number, err := strconv.ParseUint(all[i].CUDA, 10, 16)
-		device := "/dev/nvidia" + strconv.FormatUint(number, 10)
-		if err != nil || !exists(device) {
+	for _, d := range reserved {
+		if d.File == "" {
 			return nil, errSharedDevice
 		}
-		devices = append(devices, device)
+		devices = append(devices, d.File)
 	}
 	return devices, nil
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/pilot/held"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/jel/server"
@@ -51,7 +52,7 @@ type Config struct {
 	Program     string // a path by which this process can execute its own binary
 	Name        string // argv[0] for the processes that are started from Program
 	Offer       wire.Offer
-	GPUs        []process.GPU
+	GPUs        []gpu.Device
 	Environment *Environment
 	Preemption  *Preemption   // nil unless a scheduler has started the pilot
 	Shielded    bool          // workers start with SIGUSR1 and SIGUSR2 ignored; see [process.Config]

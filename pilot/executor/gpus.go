@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 )
 
 // reserveGPUs reserves the worker's GPUs. A job script that asks for a whole host gets all that are free.
@@ -30,16 +28,9 @@ func reserveGPUs(_ context.Context, w *workerSettings, l *launch) (func(), error
 
 // exposeGPUs sets the variables that restrict the worker to its own GPUs.
 func exposeGPUs(_ context.Context, w workerSettings, l *launch) (func(), error) {
-	l.spec.Env = l.x.gpus.environ(l.spec.Env, w.gpus)
+	l.spec.Env = gpu.Environ(l.spec.Env, l.x.gpus.all, l.x.gpus.devices(w.gpus), l.plan.Mounts.Anonymous)
 	if w.program.PerGPU > 1 { // otherwise TensorFlow and JAX take most of a device's memory at their start
 		l.spec.Env = mergeEnv([]string{"TF_FORCE_GPU_ALLOW_GROWTH=true", "XLA_PYTHON_CLIENT_PREALLOCATE=false"}, l.spec.Env)
-	}
-	if l.plan.Mounts.Anonymous && len(w.gpus) > 0 { // CUDA numbers only the devices that it can open
-		numbers := make([]string, len(w.gpus))
-		for i := range numbers {
-			numbers[i] = strconv.Itoa(i)
-		}
-		l.spec.Env = mergeEnv(l.spec.Env, []string{"CUDA_VISIBLE_DEVICES=" + strings.Join(numbers, ",")})
 	}
 	return nil, nil
 }
@@ -50,7 +41,7 @@ const wholeGPU = 1 << 20
 // A gpuAllocator holds the GPUs of one pilot. Each part of a GPU belongs to one worker at a time, from
 // before its process starts until all of its processes have ended.
 type gpuAllocator struct {
-	all []process.GPU
+	all []gpu.Device
 
 	mu   sync.Mutex
 	used []int  // the parts of each GPU that workers have reserved; same indexes as the field all
@@ -58,7 +49,7 @@ type gpuAllocator struct {
 	err  error  // why it is unknown which GPUs are in use
 }
 
-func newGPUAllocator(all []process.GPU) *gpuAllocator {
+func newGPUAllocator(all []gpu.Device) *gpuAllocator {
 	return &gpuAllocator{all: all, used: make([]int, len(all))}
 }
 
@@ -130,26 +121,10 @@ func (g *gpuAllocator) release(devices []int, parts int) {
 	}
 }
 
-// environ returns env with the variables that restrict a worker's program to the given devices. On a pilot
-// without GPUs it returns env unchanged.
-func (g *gpuAllocator) environ(env []string, devices []int) []string {
-	if len(g.all) == 0 {
-		return env
+// devices returns the devices with the given indexes.
+func (g *gpuAllocator) devices(indexes []int) (devices []gpu.Device) {
+	for _, i := range indexes {
+		devices = append(devices, g.all[i])
 	}
-	env = slices.DeleteFunc(env, selectsGPUs)
-	var cuda, rocr []string
-	for _, i := range devices {
-		cuda = append(cuda, g.all[i].CUDA)
-		rocr = append(rocr, g.all[i].ROCR)
-	}
-	join := func(ids []string) string {
-		return strings.Join(slices.DeleteFunc(ids, func(id string) bool { return id == "" }), ",")
-	}
-	return append(env, "CUDA_VISIBLE_DEVICES="+join(cuda), "ROCR_VISIBLE_DEVICES="+join(rocr))
-}
-
-// selectsGPUs reports whether a variable, given as K=V, restricts a program to some of the host's GPUs.
-func selectsGPUs(kv string) bool {
-	name, _, _ := strings.Cut(kv, "=")
-	return slices.Contains([]string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL"}, name)
+	return devices
 }

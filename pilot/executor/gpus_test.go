@@ -5,12 +5,16 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu/gputest"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 func TestGPUPool(t *testing.T) {
 	t.Parallel()
-	r := newGPUAllocator([]process.GPU{{CUDA: "0"}, {CUDA: "1"}, {ROCR: "0"}})
+	r := newGPUAllocator([]gpu.Device{{Name: "0"}, {Name: "1"}, {Name: "amd:0"}})
 	a, err := r.reserve(2, wholeGPU)
 	if err != nil {
 		t.Fatal(err)
@@ -22,25 +26,42 @@ func TestGPUPool(t *testing.T) {
 	if got, err := r.reserve(1, wholeGPU); err == nil {
 		t.Errorf("device %v was reserved twice", got)
 	}
-	env := []string{"A=b", "CUDA_VISIBLE_DEVICES=7", "HIP_VISIBLE_DEVICES=7"}
-	if d := cmp.Diff([]string{"A=b", "CUDA_VISIBLE_DEVICES=0,1", "ROCR_VISIBLE_DEVICES="}, r.environ(append([]string(nil), env...), a)); d != "" {
-		t.Errorf("(-want +got):\n%s", d)
-	}
-	if d := cmp.Diff([]string{"A=b", "CUDA_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=0"}, r.environ(append([]string(nil), env...), b)); d != "" {
-		t.Errorf("(-want +got):\n%s", d)
+	host := gputest.Host{NVIDIA: []gputest.Card{{Model: "T400"}, {Model: "A100", Speed: 1}}, AMD: []gputest.Card{{Model: "MI210"}}}
+	for want, reserved := range map[string][]int{"T400 A100": a, "MI210": b, "": nil} {
+		l := &launch{}
+		l.x = &Executor{gpus: r}
+		l.spec.Env = []string{"CUDA_VISIBLE_DEVICES=7", "HIP_VISIBLE_DEVICES=7"}
+		_, err := exposeGPUs(t.Context(), workerSettings{program: &wire.Program{}, gpus: reserved}, l)
+		if got := host.Sees(l.spec.Env); err != nil || got != want {
+			t.Errorf("the worker sees %q, %v; want %q", got, err, want)
+		}
 	}
 	r.release(a, wholeGPU)
 	if again, err := r.reserve(2, wholeGPU); err != nil || cmp.Diff(a, again) != "" {
 		t.Errorf("the next worker has %v, %v; want %v", again, err, a)
 	}
-	if d := cmp.Diff(env, newGPUAllocator(nil).environ(env, nil)); d != "" {
+	env := []string{"CUDA_VISIBLE_DEVICES=7"}
+	if d := cmp.Diff(env, gpu.Environ(env, nil, nil, false)); d != "" {
 		t.Errorf("without devices (-want +got):\n%s", d)
+	}
+}
+
+// The worker that runs a host's MPI daemon gets the devices of the host's other workers too.
+func TestDaemonSeesGPUsOfItsRanks(t *testing.T) {
+	t.Parallel()
+	host := gputest.Host{AMD: []gputest.Card{{Model: "other"}, {Model: "first"}, {Model: "second"}}}
+	l := &launch{}
+	l.spec.Env = []string{"ROCR_VISIBLE_DEVICES=1", "CUDA_VISIBLE_DEVICES=0"}
+	o := &once{w: &workerSettings{program: &wire.Program{}, gpus: []int{1}, dir: &process.WorkDir{}}, l: l}
+	o.applyPlace(mpi.Place{Workers: 2, GPUs: []gpu.Name{"amd:1", "amd:2"}})
+	if got := host.Sees(l.spec.Env); got != "first second" {
+		t.Errorf("the daemon sees %q, want the devices of both workers", got)
 	}
 }
 
 func TestSharedGPUs(t *testing.T) {
 	const third = wholeGPU / 3
-	r := newGPUAllocator([]process.GPU{{CUDA: "0"}, {CUDA: "1"}})
+	r := newGPUAllocator([]gpu.Device{{Name: "0"}, {Name: "1"}})
 	var got []int
 	for range 4 {
 		devices, err := r.reserve(1, third)

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
-	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -105,7 +105,7 @@ func TestOfferedRuntimes(t *testing.T) {
 // If a stage fails, the earlier stages release their resources.
 func TestFailedStartReleasesGPUs(t *testing.T) {
 	x := newExecutor(t, 1)
-	x.gpus = newGPUAllocator([]process.GPU{{CUDA: "0"}})
+	x.gpus = newGPUAllocator([]gpu.Device{{Name: "0"}})
 	for range 2 {
 		_, err := runWorker(t, x, wire.Program{Runtime: "command", Argv: []string{"no-such-command"}, GPUs: 1})
 		if !errors.Is(err, fs.ErrNotExist) {

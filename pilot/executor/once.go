@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -99,9 +100,8 @@ func (o *once) meet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, i := range w.gpus {
-		gpu := l.x.GPUs[i]
-		offer.GPUs = append(offer.GPUs, cmp.Or(gpu.CUDA, gpu.ROCR))
+	if len(w.gpus) > 0 {
+		offer.GPUs = gpu.Selected(gpu.In(l.spec.Env))
 	}
 	if slices.ContainsFunc(mpi.Hosts(table), func(ranks []int) bool { return ranks[0] == int(key.Rank) }) {
 		offer.MPI = o.findMPI(ctx)
@@ -369,10 +369,8 @@ func (o *once) applyPlace(place mpi.Place) {
 	l.spec.Memory *= int64(place.Workers)
 
 	env := []string{"PWD=" + filepath.Join(w.root, filepath.FromSlash(p.Dir))}
-	for _, name := range []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
-		if len(w.gpus) > 0 && valueOf(l.spec.Env, name) != "" {
-			env = append(env, name+"="+strings.Join(place.GPUs, ","))
-		}
+	if len(w.gpus) > 0 {
+		env = append(env, gpu.Select(gpu.In(l.spec.Env), place.GPUs)...)
 	}
 	if place.Beside { // use a private directory, because in /dev/shm the ranks of two Open MPI daemons would use the same files
 		env = append(env, "OMPI_MCA_btl_vader_backing_directory="+o.dir)

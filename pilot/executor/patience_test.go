@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
-	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -133,7 +133,7 @@ func TestLoginShellWithoutAnswer(t *testing.T) {
 
 // If it is unknown which GPUs are free, only the workers that need one fail.
 func TestGPUsWithoutAnswer(t *testing.T) {
-	x := &Executor{gpus: newGPUAllocator([]process.GPU{{CUDA: "0"}})}
+	x := &Executor{gpus: newGPUAllocator([]gpu.Device{{Name: "0"}})}
 	x.SetBusyGPUs(nil, ErrNoAnswer)
 	if got, err := x.gpus.reserve(1, wholeGPU); !errors.Is(err, ErrNoAnswer) {
 		t.Errorf("one GPU: %v, %v; want ErrNoAnswer", got, err)

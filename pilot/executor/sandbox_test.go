@@ -19,8 +19,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
-	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // guestFields lists every field that a launcher sends for a job, under the reason why it cannot harm a guest's owner.
@@ -144,14 +144,12 @@ func TestPrivateFiles(t *testing.T) {
 
 // A guest gives a worker only GPUs that have device files of their own.
 func TestSharedDevices(t *testing.T) {
-	all := []process.GPU{{CUDA: "9999"}, {ROCR: "0"}}
-	for i := range all {
-		if _, err := deviceFiles(all, []int{i}, true); !errors.Is(err, errSharedDevice) {
-			t.Errorf("%+v: got %v, want a refusal", all[i], err)
-		}
+	if _, err := deviceFiles([]gpu.Device{{Name: "MIG-a"}}, true); !errors.Is(err, errSharedDevice) {
+		t.Errorf("got %v, want a refusal", err)
 	}
-	if got, err := deviceFiles(all, nil, true); err != nil || slices.Contains(got, "/dev/dri") {
-		t.Errorf("got %q, %v; want only NVIDIA's common devices", got, err)
+	want := []string{"/dev/nvidiactl", "/dev/nvidia-uvm", "/dev/nvidia-uvm-tools", "/dev/nvidia3"}
+	if got, err := deviceFiles([]gpu.Device{{Name: "0", File: "/dev/nvidia3"}}, true); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
 

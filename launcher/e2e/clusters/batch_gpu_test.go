@@ -14,7 +14,7 @@ import (
 func TestEachWorkerGetsOwnGPU(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{
-		App:       b.Script("echo \"$CUDA_VISIBLE_DEVICES $ROCR_VISIBLE_DEVICES\"\n"),
+		App:       b.Script("echo \"$CUDA_VISIBLE_DEVICES ${ROCR_VISIBLE_DEVICES-unset}\"\n"),
 		Workers:   2,
 		Resources: sites.Resources{GPUs: 1},
 	}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\ngpus = 2\ncores = 2\n", nil)
@@ -22,7 +22,7 @@ func TestEachWorkerGetsOwnGPU(t *testing.T) {
 	e2e.WantOK(t, r)
 	got := []string{b.Stdout(r, 0), b.Stdout(r, 1)}
 	slices.Sort(got)
-	if got[0] != "0 0\n" || got[1] != "1 1\n" {
+	if got[0] != "0 unset\n" || got[1] != "1 unset\n" {
 		t.Errorf("the workers got the GPUs %q, want 0 and 1", got)
 	}
 	c.NoLeftovers(t)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/pilot/compat/hostlist"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
@@ -20,7 +21,7 @@ type stepNode struct {
 	Index     int // index among the job's nodes
 	Name      string
 	Processes int
-	Devices   []string
+	Devices   []gpu.Name
 }
 
 // distribute distributes the processes of a step over the job's nodes, in blocks. nodes, processes and perNode
@@ -140,7 +141,7 @@ func (s *step) reserve(cores, gpus, nodeCores int) error {
 }
 
 // pick returns the devices whose indices are in which, or all devices if which is empty.
-func pick(devices []string, which []int) (own []string) {
+func pick(devices []gpu.Name, which []int) (own []gpu.Name) {
 	for i, d := range devices {
 		if len(which) == 0 || slices.Contains(which, i) {
 			own = append(own, d)

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 )
 
 // srunOptions lists the options of srun(1) that are implemented, followed by those that are ignored. An
@@ -40,7 +41,7 @@ type step struct {
 	Processes int
 	Cores     int        // cores per process; 0 if not specified
 	GPUs      int        // GPUs per process; 0 if the processes share all
-	Devices   []string   // GPUs of the whole step
+	Devices   []gpu.Name // GPUs of the whole step
 	Label     bool       // prefix each output line with its process number
 	MPI       bool       // mpirun starts the processes
 	Nodes     []stepNode // nil if the job has one host

@@ -3,10 +3,14 @@
 package batchjob_test
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu/gputest"
 )
 
 func TestSrun(t *testing.T) {
@@ -36,6 +40,20 @@ func TestSrun(t *testing.T) {
 			w := newWorker(t, batchjob.Allocation{Script: wire.Script{Processes: 2}, GPUs: 2}, "CUDA_VISIBLE_DEVICES=4,7")
 			w.start(test.script).wantEnd(0, test.want...)
 		})
+	}
+}
+
+// HIP numbers the devices that ROCR_VISIBLE_DEVICES has left from 0, so a task needs both variables anew.
+func TestTaskSelectsItsAMDDevice(t *testing.T) {
+	t.Parallel()
+	host := gputest.Host{AMD: []gputest.Card{{Model: "other"}, {Model: "first"}, {Model: "second"}}}
+	w := newWorker(t, batchjob.Allocation{Script: wire.Script{Processes: 2}, GPUs: 2}, "ROCR_VISIBLE_DEVICES=1,2", "CUDA_VISIBLE_DEVICES=0,1")
+	w.start(`srun --gpus-per-task 1 -o env-%t env; echo $SLURM_JOB_GPUS`).wantEnd(0, "1,2")
+	for file, want := range map[string]string{"env-0": "first", "env-1": "second"} {
+		env, err := os.ReadFile(filepath.Join(w.Root, file))
+		if got := host.Sees(strings.Split(string(env), "\n")); err != nil || got != want {
+			t.Errorf("%s: the task sees %q, %v; want %q", file, got, err, want)
+		}
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 )
 
 // argumentMark is prefixed to each argument of zorilla-task. Otherwise mpirun would interpret some
@@ -75,16 +76,17 @@ func (s *step) execTask(process int, argv []string) (int, error) {
 	}
 
 	setNonZero("SLURM_CPUS_PER_TASK", s.Cores)
-	setNonZero("SLURM_STEP_GPUS", strings.Join(s.Devices, ","))
+	setNonZero("SLURM_STEP_GPUS", deviceList(s.Devices))
 	setenv("PATH", s.dir.pathWithCommands())
 
 	devices := s.Devices
 	if s.GPUs > 0 {
 		devices = devices[local*s.GPUs:][:s.GPUs]
 	}
-	for _, name := range gpuVariables {
-		if os.Getenv(name) != "" {
-			setNonZero(name, strings.Join(devices, ","))
+	if len(devices) > 0 && len(gpu.Selected(os.LookupEnv)) > 0 { // the script may have hidden its GPUs
+		for _, kv := range gpu.Select(os.LookupEnv, devices) {
+			name, value, _ := strings.Cut(kv, "=")
+			setenv(name, value)
 		}
 	}
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 )
 
 // Base returns the initial environment of a job script, before the user's own variables are added. It
@@ -99,7 +100,7 @@ func (alloc *Allocation) writeGPUs() error {
 	}
 	var gpus strings.Builder
 	for _, d := range alloc.devices() {
-		fmt.Fprintf(&gpus, "%s-gpu%s\n", host(), d)
+		fmt.Fprintf(&gpus, "%s-gpu%s\n", host(), d.ID())
 	}
 	return alloc.dir.update(gpusName, []byte(gpus.String()))
 }
@@ -173,7 +174,7 @@ func (alloc *Allocation) addSlurm(v variables) {
 	v.setNonZero("SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", alloc.GPUs)
 	v.setNonZero("SLURM_GPUS_PER_TASK", alloc.ProcessGPUs)
 	if alloc.GPUs > 0 {
-		v.set("SLURM_JOB_GPUS", strings.Join(alloc.devices(), ","))
+		v.set("SLURM_JOB_GPUS", deviceList(alloc.devices()))
 	}
 
 	if a := alloc.Array; a.Count > 0 {
@@ -284,15 +285,21 @@ func (alloc *Allocation) setMPI() {
 	}
 }
 
-// gpuVariables are the environment variables that list a process's GPUs.
-var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
-
 // devices returns the GPUs of this process.
-func (alloc *Allocation) devices() []string {
+func (alloc *Allocation) devices() []gpu.Name {
 	if alloc.GPUs == 0 {
 		return nil
 	}
-	return strings.Split(cmp.Or(os.Getenv(gpuVariables[0]), os.Getenv(gpuVariables[1])), ",")
+	return gpu.Selected(os.LookupEnv)
+}
+
+// deviceList returns the identifiers of GPUs, separated by commas.
+func deviceList(devices []gpu.Name) string {
+	ids := make([]string, len(devices))
+	for i, d := range devices {
+		ids[i] = d.ID()
+	}
+	return strings.Join(ids, ",")
 }
 
 func (alloc *Allocation) queue() string { return cmp.Or(alloc.Queue, alloc.Site) }

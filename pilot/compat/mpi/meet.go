@@ -14,13 +14,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
 // An Offer describes a worker to worker 0. It is sent once the worker's files have arrived.
 type Offer struct {
 	Dir  string
-	GPUs []string
+	GPUs []gpu.Name
 	CPUs string       // the cores that the worker may use; see [AllowedCPUs]
 	MPI  Installation // set only by the worker with the lowest rank on its host
 }
@@ -36,7 +37,7 @@ type Place struct {
 	// For a worker that runs an MPI daemon, Workers and GPUs are the number of workers that the daemon
 	// serves, and their GPUs. For other workers they cover only the worker itself.
 	Workers int
-	GPUs    []string
+	GPUs    []gpu.Name
 }
 
 // Hosts groups the ranks by host. Each group is sorted, and the groups are ordered by their lowest rank.

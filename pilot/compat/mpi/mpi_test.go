@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
@@ -21,7 +22,9 @@ func TestMeet(t *testing.T) {
 	}
 	table := roster.NewTable(wire.NetworkJob, members)
 	root := t.TempDir()
-	offer := func(rank int) Offer { return Offer{Dir: root + strconv.Itoa(rank), GPUs: []string{strconv.Itoa(rank)}} }
+	offer := func(rank int) Offer {
+		return Offer{Dir: root + strconv.Itoa(rank), GPUs: []gpu.Name{gpu.Name(strconv.Itoa(rank))}}
+	}
 	var places [4]string
 	text := func(p Place) string { return fmt.Sprint(p.Path[len(root):], ">", p.Dir[len(root):], p.GPUs, p.Workers) }
 	plan, own, err := Meet(t.Context(), table, offer(0), func(_ context.Context, rank int) (net.Conn, error) {

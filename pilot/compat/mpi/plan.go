@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -27,7 +28,7 @@ type Worker struct {
 	Daemon int    // rank of the worker whose MPI daemon starts this worker's MPI processes
 	Name   string // name or address at which other workers reach it
 	Host   string // the host's own name
-	GPUs   []string
+	GPUs   []gpu.Name
 	MPI    Installation
 }
 

@@ -2,41 +2,23 @@ package load
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 	"unicode"
 
-	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 )
 
-// GPUsOfModel returns the devices of a model such as "a100", and the names of the other devices. The names come
-// from nvidia-smi or rocm-smi. Without these tools no device has a name. If ctx ends before the tools have
-// answered, GPUsOfModel returns its cause.
-func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []process.GPU, others []string, err error) {
-	nvidia := make(map[string]string) // device names by index and by UUID
-	for _, line := range toolOutput(ctx, "nvidia-smi", "--query-gpu=index,uuid,name", "--format=csv,noheader") {
-		if f := strings.SplitN(line, ", ", 3); len(f) == 3 {
-			nvidia[f[0]] = f[2]
-			nvidia[f[1]] = f[2]
-		}
+// GPUsOfModel returns the devices of a model such as "a100", and the names of the other devices. See [gpu.Models].
+func GPUsOfModel(ctx context.Context, all []gpu.Device, model string) (found []gpu.Device, others []string, err error) {
+	names, err := gpu.Models(ctx, all)
+	if err != nil {
+		return nil, nil, err
 	}
 
-	var amd map[string]map[string]string
-	json.Unmarshal([]byte(strings.Join(toolOutput(ctx, "rocm-smi", "--showproductname", "--json"), "\n")), &amd) //nolint:errcheck // invalid output means no AMD devices
-	if ctx.Err() != nil {
-		return nil, nil, context.Cause(ctx)
-	}
-
-	for _, g := range all {
-		name := nvidia[g.CUDA]
-		for key, value := range amd["card"+g.ROCR] {
-			if name == "" && strings.EqualFold(key, "card series") {
-				name = value
-			}
-		}
+	for i, name := range names {
 		if IsModel(name, model) {
-			found = append(found, g)
+			found = append(found, all[i])
 		} else if name != "" && !slices.Contains(others, name) {
 			others = append(others, name)
 		}

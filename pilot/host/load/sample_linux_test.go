@@ -1,8 +1,6 @@
 package load
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,8 +9,8 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu/gputest"
 )
 
 // TestReadSample reads a fake /proc in which a pilot of this user and another program use CPU time.
@@ -77,42 +75,12 @@ func TestReadSampleLowPriority(t *testing.T) {
 	}
 }
 
-// TestGPUs uses fake nvidia-smi and rocm-smi programs.
+// A process that belongs to no pilot makes its GPU busy.
 func TestGPUs(t *testing.T) {
-	dir := t.TempDir()
-	tool := func(name, text string) {
-		if err := gattest.WriteProgram(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	all := []process.GPU{{CUDA: "0"}, {CUDA: "1"}, {CUDA: "GPU-c"}, {ROCR: "0"}, {ROCR: "1"}}
-	if got, err := GPUs(t.Context(), all); err != nil || slices.Contains(got, true) {
-		t.Errorf("GPUs without the tools = %v, want none in use", got)
-	}
-	tool("nvidia-smi", `case $1 in
-*compute-apps*) echo "GPU-b, 1"; echo "GPU-c, 1";;
-*) echo "0, GPU-a"; echo "1, GPU-b"; echo "2, GPU-c";;
-esac
-`)
-	tool("rocm-smi", `echo '{"card0": {"GPU use (%)": "97"}, "card1": {"GPU use (%)": "0"}, "system": {}}'`)
-	want := []bool{false, true, true, true, false}
-	if got, err := GPUs(t.Context(), all); err != nil || !slices.Equal(got, want) {
-		t.Errorf("GPUs = %v, want %v", got, want)
-	}
-	tool("nvidia-smi", "echo No devices were found; exit 6\n")
-	tool("rocm-smi", "echo nonsense\n")
-	if got, err := GPUs(t.Context(), all); err != nil || slices.Contains(got, true) {
-		t.Errorf("GPUs with failing tools = %v, want none in use", got)
-	}
-
-	tool("nvidia-smi", "exec sleep 1000\n")
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if got, err := GPUs(ctx, all); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("GPUs without an answer = %v, %v; want the context's error", got, err)
-	}
-	if got, _, err := GPUsOfModel(ctx, all, "a100"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("GPUsOfModel without an answer = %v, %v; want the context's error", got, err)
+	host := gputest.Host{NVIDIA: []gputest.Card{{Model: "T400"}, {Model: "A100", Minor: 1, Busy: []string{"A100"}}}}
+	host.InstallTools(t)
+	got, err := GPUs(t.Context(), []gpu.Device{{Name: "0"}, {Name: "1"}})
+	if want := []bool{false, true}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("GPUs = %v, %v; want %v", got, err, want)
 	}
 }
