@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"os"
 	"path"
@@ -42,8 +43,8 @@ func measure() Capacity {
 	if g.memory > 0 && (c.Memory == 0 || g.memory < c.Memory) {
 		c.Memory = g.memory
 		c.MemoryLimited = true
-		c.MemoryFree = min(c.MemoryFree, max(0, g.memory-g.used))
 	}
+	c.MemoryFree = min(c.MemoryFree, g.free)
 	return c
 }
 
@@ -77,16 +78,17 @@ func meminfo(b []byte, key string) int64 {
 	return 0
 }
 
-// limits holds the limits of control groups. Zero means no limit.
+// limits holds the limits of control groups.
 type limits struct {
-	cores        float64
-	memory, used int64 // bytes
+	cores  float64 // zero means no limit
+	memory int64   // bytes; zero means no limit
+	free   int64   // bytes that can be allocated before a group throttles or kills its processes
 }
 
 // cgroups returns the tightest limits of the groups listed in self, the content of /proc/self/cgroup, and
 // of their ancestors. It reads the usual mount points of cgroup versions 2 and 1.
 func cgroups(read func(string) ([]byte, error), self string) limits {
-	var l limits
+	l := limits{free: math.MaxInt64}
 	number := func(file string) (int64, bool) {
 		b, err := read(file)
 		if err != nil {
@@ -96,10 +98,19 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 		return n, err == nil && n > 0 && n < 1<<60 // version 1 uses a huge number for no limit
 	}
 
-	memory := func(limit, used string) {
-		if n, ok := number(limit); ok && (l.memory == 0 || n < l.memory) {
-			l.memory = n
-			l.used, _ = number(used)
+	// The usage includes the page cache, which fills any limit, and which the kernel frees on demand.
+	room := func(limit int64, dir, usage, statPrefix string) {
+		used, _ := number(dir + usage)
+		text, _ := read(dir + "/memory.stat") // without the file, nothing counts as cache
+		stat := parseTable(string(text))
+		cache := stat.number(statPrefix+"active_file") + stat.number(statPrefix+"inactive_file")
+		l.free = min(l.free, max(0, limit-max(0, used-cache)))
+	}
+
+	memory := func(dir, limit, usage, statPrefix string) {
+		if n, ok := number(dir + limit); ok {
+			l.memory = min(cmp.Or(l.memory, n), n)
+			room(n, dir, usage, statPrefix)
 		}
 	}
 
@@ -113,7 +124,7 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 
 	for line := range strings.Lines(self) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(f) != 3 {
+		if len(f) != 3 || isOutsideNamespace(f[2]) {
 			continue
 		}
 
@@ -121,7 +132,7 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 			switch {
 			case f[1] == "":
 				for _, base := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
-					at := base + dir
+					at := path.Join(base, dir)
 					if b, err := read(at + "/cpu.max"); err == nil {
 						if q, p, ok := strings.Cut(strings.TrimSpace(string(b)), " "); ok {
 							quota, e1 := strconv.ParseFloat(q, 64)
@@ -131,17 +142,20 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 							}
 						}
 					}
-					memory(at+"/memory.max", at+"/memory.current")
+					memory(at, "/memory.max", "/memory.current", "")
+					if high, ok := number(at + "/memory.high"); ok {
+						room(high, at, "/memory.current", "")
+					}
 				}
 			case has(f[1], "cpu"):
-				at := "/sys/fs/cgroup/" + f[1] + dir
+				at := path.Join("/sys/fs/cgroup", f[1], dir)
 				if quota, ok := number(at + "/cpu.cfs_quota_us"); ok {
 					period, _ := number(at + "/cpu.cfs_period_us")
 					cores(float64(quota), float64(period))
 				}
 			case has(f[1], "memory"):
-				at := "/sys/fs/cgroup/" + f[1] + dir
-				memory(at+"/memory.limit_in_bytes", at+"/memory.usage_in_bytes")
+				at := path.Join("/sys/fs/cgroup", f[1], dir)
+				memory(at, "/memory.limit_in_bytes", "/memory.usage_in_bytes", "total_")
 			}
 
 			if dir == "/" {
@@ -151,6 +165,9 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 	}
 	return l
 }
+
+// isOutsideNamespace reports whether a path in /proc/self/cgroup names a group that the mounted hierarchy lacks.
+func isOutsideNamespace(group string) bool { return strings.HasPrefix(group+"/", "/../") }
 
 func has(list, controller string) bool {
 	for c := range strings.SplitSeq(list, ",") {

@@ -26,14 +26,14 @@ func (sup *Supervisor) GuardPIDs() []int {
 }
 
 // CgroupLimits reads control group limits from the given files instead of the file system.
-func CgroupLimits(files map[string]string, self string) (cores float64, memory, used int64) {
+func CgroupLimits(files map[string]string, self string) (cores float64, memory, free int64) {
 	l := cgroups(func(name string) ([]byte, error) {
 		if s, ok := files[name]; ok {
 			return []byte(s), nil
 		}
 		return nil, os.ErrNotExist
 	}, self)
-	return l.cores, l.memory, l.used
+	return l.cores, l.memory, l.free
 }
 
 // OnlyWatch disables control groups, so that only polling enforces memory limits.

@@ -56,7 +56,7 @@ func (gr *groups) own() (dir string, v2 bool) {
 	for line := range strings.Lines(gr.self) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		switch {
-		case len(f) != 3 || strings.Contains(f[2], ".."): // the group is outside the visible hierarchy
+		case len(f) != 3 || isOutsideNamespace(f[2]): // the group has no directory
 		case has(f[1], "memory"):
 			return filepath.Join(gr.mount, f[1], f[2]), false
 		case f[1] == "":
@@ -127,9 +127,10 @@ func move(from, to string) {
 	}
 }
 
-// hasLimits reports whether a group has limits of its own.
+// hasLimits reports whether a group has limits of its own, which a process in a sibling would escape. The limit on
+// processes does not count, because systemd sets it everywhere; [groups.make] copies it.
 func hasLimits(dir string) bool {
-	for _, name := range []string{"memory.max", "memory.high", "memory.swap.max", "cpu.max", "cpuset.cpus"} {
+	for _, name := range []string{"memory.max", "memory.high", "memory.swap.max", "cpu.max", "cpuset.cpus", "cpuset.mems", "io.max"} {
 		if w := readValue(dir, name); w != "" && !strings.HasPrefix(w, "max") {
 			return true
 		}
@@ -163,6 +164,10 @@ func (gr *groups) make(limit int64) *group {
 		err = writeValue(g.dir, "memory.max", text)
 		writeValue(g.dir, "memory.swap.max", "0")  //nolint:errcheck // not every kernel has this setting
 		writeValue(g.dir, "memory.oom.group", "1") //nolint:errcheck // not every kernel has this setting
+		own, _ := gr.own()
+		if processes := readValue(own, "pids.max"); processes != "" {
+			writeValue(g.dir, "pids.max", processes) //nolint:errcheck // only a sibling of the pilot's group needs this setting
+		}
 	} else {
 		err = writeValue(g.dir, "memory.limit_in_bytes", text)
 		writeValue(g.dir, "memory.memsw.limit_in_bytes", text) //nolint:errcheck // not every kernel has this setting
@@ -228,7 +233,9 @@ func (g *group) end() (peak int64, over bool) {
 		most = "memory.max_usage_in_bytes"
 		files = "cache"
 	}
-	peak = number(g.dir, most) - table(g.dir, "memory.stat").number(files)
+	stat := table(g.dir, "memory.stat")
+	cache := stat.number(files) - stat.number("shmem") // shared memory is listed as cache, but the kernel cannot drop it
+	peak = number(g.dir, most) - cache
 	return min(max(0, peak), g.limit), false
 }
 
@@ -237,12 +244,23 @@ func (g *group) end() (peak int64, over bool) {
 func removeGroups(dirs ...string) {
 	retry := backoff.Policy{First: time.Millisecond, Max: removePause}
 	for pause := retry.First; ; pause = retry.Next(pause) {
-		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return unix.Rmdir(dir) != unix.EBUSY })
+		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !errors.Is(removeTree(dir), unix.EBUSY) })
 		if len(dirs) == 0 || pause == retry.Max {
 			return
 		}
 		time.Sleep(pause) //nolint:forbidigo // it retries a limited number of times
 	}
+}
+
+// removeTree removes a group after its subgroups, which a worker's program may have created.
+func removeTree(dir string) error {
+	entries, _ := os.ReadDir(dir) // Rmdir reports the error
+	for _, e := range entries {
+		if e.IsDir() {
+			_ = removeTree(filepath.Join(dir, e.Name())) // a remaining subgroup makes dir busy
+		}
+	}
+	return unix.Rmdir(dir)
 }
 
 // forkIn is like syscall.ForkExec, but the new process starts in the control group dir. If dir is "" or
@@ -283,9 +301,11 @@ func (t groupTable) number(name string) int64 {
 	return n
 }
 
-func table(dir, name string) groupTable {
+func table(dir, name string) groupTable { return parseTable(readValue(dir, name)) }
+
+func parseTable(text string) groupTable {
 	t := make(groupTable)
-	for line := range strings.Lines(readValue(dir, name)) {
+	for line := range strings.Lines(text) {
 		if f := bytes.Fields([]byte(line)); len(f) == 2 {
 			t[string(f[0])] = f[1]
 		}

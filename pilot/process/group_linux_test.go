@@ -78,6 +78,11 @@ func TestFindGroups(t *testing.T) {
 			"user/app/cgroup.subtree_control": memory, "user/app/cgroup.procs": "", "user/app/term/memory.max": "max", "user/app/term/cpu.max": "max 100000"}},
 		{"own group has a limit", "0::/user/app/term", "", map[string]string{
 			"user/app/cgroup.subtree_control": memory, "user/app/cgroup.procs": "", "user/app/term/memory.max": "4294967296"}},
+		// "IO Interface Files" and "Cpuset Interface Files" in Linux's cgroup-v2.rst.
+		{"own group limits its disk", "0::/app/term", "", map[string]string{
+			"app/cgroup.subtree_control": memory, "app/cgroup.procs": "", "app/term/io.max": "8:16 rbps=2097152 wbps=max riops=max wiops=120"}},
+		{"own group has some memory nodes", "0::/app/term", "", map[string]string{
+			"app/cgroup.subtree_control": memory, "app/cgroup.procs": "", "app/term/cpuset.mems": "0-1,3"}},
 		{"without the controller", "0::/user/app/term", "", map[string]string{
 			"user/app/cgroup.subtree_control": "cpu pids", "user/app/cgroup.procs": "", "user/app/term/memory.max": "max"}},
 		{"root group", "0::/", ".", map[string]string{"cgroup.subtree_control": memory, "cgroup.procs": "1"}},
@@ -181,10 +186,40 @@ func TestFilesOfVersion2(t *testing.T) {
 			}
 			write(dir, "memory.events", "low 0\nhigh 0\n"+tt.events)
 			write(dir, "memory.peak", "90")
-			write(dir, "memory.stat", "anon 0\nfile 20")
+			write(dir, "memory.stat", "anon 0\nfile 50\nshmem 30") // cgroup-v2.rst: "file" includes tmpfs and shared memory
 			if peak, over := end(); peak != tt.peak || over != tt.over {
 				t.Errorf("peak %d, over %v; want %d, %v", peak, over, tt.peak, tt.over)
 			}
 		})
+	}
+}
+
+// A limit on processes covers only a group and its descendants ("PID" in Linux's cgroup-v2.rst), so a worker in a
+// sibling of the pilot's group needs its own.
+func TestSiblingKeepsProcessLimit(t *testing.T) {
+	mount := t.TempDir()
+	if err := os.Mkdir(filepath.Join(mount, "term"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"cgroup.subtree_control": "memory pids", "cgroup.procs": "", "term/pids.max": "512\n"} {
+		if err := os.WriteFile(filepath.Join(mount, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir, _ := process.MakeGroup(mount, "0::/term\n", 100)
+	if got, err := os.ReadFile(filepath.Join(dir, "pids.max")); string(got) != "512" {
+		t.Errorf("pids.max has %q, %v; want 512", got, err)
+	}
+}
+
+// Only a group without children can be removed ("Processes" in Linux's cgroup-v2.rst).
+func TestRemoveGroupWithSubgroups(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "worker")
+	if err := os.MkdirAll(filepath.Join(dir, "engine", "container"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	process.RemoveGroups(dir)
+	if !gone(dir)() {
+		t.Errorf("%s still exists", dir)
 	}
 }
