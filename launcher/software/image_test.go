@@ -79,6 +79,7 @@ type testRegistry struct {
 	mu       sync.Mutex
 	blobs    map[string]string // by digest or tag
 	status   int               // if not zero, the reply to all requests for manifests
+	refusals int               // how many further requests get status 429 without a delay
 	requests []string          // the method and the digest or tag of each authorized request
 }
 
@@ -110,7 +111,11 @@ func (r *testRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.requests = append(r.requests, req.Method+" "+name)
 	content, ok := r.blobs[name]
 	switch {
+	case r.refusals > 0:
+		r.refusals--
+		w.WriteHeader(http.StatusTooManyRequests)
 	case r.status != 0:
+		w.Header().Set("Retry-After", "3600")
 		w.WriteHeader(r.status)
 	case !ok:
 		w.WriteHeader(http.StatusNotFound)
@@ -253,6 +258,15 @@ func TestPullImage(t *testing.T) {
 		if layer, warnings, err := r.find("1"); err != nil || warnings != 1 || layer.Ready(linuxAMD64) == nil {
 			t.Errorf("without the registry: %d warnings and the error %v, want the cached image and a warning", warnings, err)
 		}
+	}
+}
+
+func TestPullAfterShortRateLimit(t *testing.T) {
+	r := newTestRegistry(t)
+	r.refusals = 1
+	r.push(layeredImage("amd64", "one"))
+	if _, err := r.pull("1", linuxAMD64); err != nil {
+		t.Error(err)
 	}
 }
 

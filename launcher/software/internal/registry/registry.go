@@ -75,10 +75,10 @@ func Open(reference string) (*Repository, error) {
 
 	puller, err := remote.NewPuller(
 		remote.WithAuthFromKeychain(authn.DefaultKeychain),
-		remote.WithTransport(t),
+		remote.WithTransport(rateLimited{t}),
 		remote.WithUserAgent("zorilla"),
 		remote.WithRetryBackoff(remote.Backoff{Duration: 300 * time.Millisecond, Factor: 3, Steps: 3}),
-		// A rate limit lasts for hours, so status 429 is not retried.
+		// Status 429 needs longer delays; see rateLimited.
 		remote.WithRetryStatusCodes(http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout),
 	)
 	if err != nil {
