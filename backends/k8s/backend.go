@@ -112,13 +112,14 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	}
 
 	l := &login{
-		address:     a,
-		server:      strings.TrimSuffix(cluster.Server, "/"),
-		credentials: newCredentials(cluster, user),
-		seen:        make(map[gat.JobID]gat.JobStatus),
-		waiting:     make(map[gat.JobID]time.Time),
+		address: a,
+		server:  strings.TrimSuffix(cluster.Server, "/"),
+		seen:    make(map[gat.JobID]gat.JobStatus),
+		waiting: make(map[gat.JobID]time.Time),
 	}
 
+	// An open connection keeps the client certificate with which it began.
+	l.credentials = newCredentials(cluster, user, func() { l.client.HTTP().CloseIdleConnections() })
 	config.GetClientCertificate = l.credentials.certificate
 	l.client = rest.New(rest.Options{
 		Dial:      t.Dial,

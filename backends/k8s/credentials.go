@@ -36,13 +36,14 @@ type credential struct {
 type credentials struct {
 	cluster cluster
 	user    user
+	renewed func() // called after a credential has been loaded, before any request uses it
 
 	loading chan struct{} // a lock, so that only one plugin runs at a time
 	current atomic.Pointer[credential]
 }
 
-func newCredentials(c cluster, u user) *credentials {
-	return &credentials{cluster: c, user: u, loading: make(chan struct{}, 1)}
+func newCredentials(c cluster, u user, renewed func()) *credentials {
+	return &credentials{cluster: c, user: u, renewed: renewed, loading: make(chan struct{}, 1)}
 }
 
 // authorize adds the user's token, if any, to a header. It loads the credential if there is none yet, if it
@@ -63,6 +64,7 @@ func (c *credentials) authorize(ctx context.Context, header http.Header, rejecte
 			return nil, &gat.Error{Class: gat.Denied, Err: fmt.Errorf("user %q of the kubeconfig: %w", c.user.name, err), Hint: loginHint}
 		}
 		c.current.Store(current)
+		c.renewed()
 	}
 
 	if current.token != "" {
@@ -82,6 +84,9 @@ func (c *credentials) certificate(*tls.CertificateRequestInfo) (*tls.Certificate
 func (c *credentials) load(ctx context.Context) (*credential, error) {
 	u := c.user
 	token, tokenErr := content("", u.dir, u.TokenFile)
+	if u.Token != "" { // it replaces a file that cannot be read
+		tokenErr = nil
+	}
 	certificate, certificateErr := content(u.CertificateData, u.dir, u.Certificate)
 	key, keyErr := content(u.KeyData, u.dir, u.Key)
 	if err := cmp.Or(tokenErr, certificateErr, keyErr); err != nil {
@@ -140,6 +145,7 @@ func (p *plugin) run(ctx context.Context, dir string, c cluster) (pluginStatus, 
 			"tls-server-name":            c.ServerName,
 			"insecure-skip-tls-verify":   c.Insecure,
 			"certificate-authority-data": authority,
+			"config":                     c.pluginConfig(),
 		}
 	}
 

@@ -34,6 +34,10 @@ type cluster struct {
 	ServerName    string `yaml:"tls-server-name"`
 	Insecure      bool   `yaml:"insecure-skip-tls-verify"`
 	Proxy         string `yaml:"proxy-url"`
+	Extensions    []struct {
+		Name      string
+		Extension any
+	}
 
 	dir string // directory of the kubeconfig, which is the base of relative paths
 }
@@ -82,6 +86,9 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 		if yaml.Unmarshal(data, &file) != nil { // omit the parser's message, which may quote a secret
 			return cluster{}, user{}, hint.Errorf(fmt.Errorf("%s is not a valid kubeconfig", path), "run kubectl config view to find the mistake")
 		}
+		if name, ok := repeatedName(file.Clusters, file.Users, file.Contexts); ok {
+			return cluster{}, user{}, hint.Errorf(fmt.Errorf("%s defines the name %q twice", path, name), "remove or rename one of the entries")
+		}
 		dir, err := filepath.Abs(filepath.Dir(path))
 		if err != nil {
 			return cluster{}, user{}, err
@@ -104,6 +111,11 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 	entry, found := contexts[name]
 	c := clusters[entry.Context.Cluster]
 	u := users[entry.Context.User]
+	hasAuthority := c.Authority != "" || c.AuthorityData != ""
+	if c.Server != "" && !strings.Contains(c.Server, "://") { // HOST:PORT
+		c.Server = "https://" + c.Server
+	}
+
 	switch {
 	case len(contexts) == 0:
 		return c, u, hint.Errorf(fmt.Errorf("no kubeconfig with a context at %s", list), "save the cluster's kubeconfig there, or set KUBECONFIG=FILE")
@@ -111,12 +123,39 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 		return c, u, hint.Errorf(fmt.Errorf("%s has no context %q", list, name), "use one of %s", strings.Join(slices.Sorted(maps.Keys(contexts)), ", "))
 	case !strings.HasPrefix(c.Server, "https://"):
 		return c, u, hint.Errorf(fmt.Errorf("the cluster of context %q has no server with an https:// URL", name), "check %s", list)
+	case c.Insecure && hasAuthority:
+		return c, u, hint.Errorf(fmt.Errorf("the cluster of context %q has both certificate-authority and insecure-skip-tls-verify", name),
+			"remove insecure-skip-tls-verify from %s", list)
 	case c.Proxy != "":
 		return c, u, hint.Errorf(errors.New("proxy-url in a kubeconfig is not supported"), "remove it, and set HTTPS_PROXY")
 	case u.As != "" || u.Provider != nil:
 		return c, u, hint.Errorf(errors.New("as and auth-provider in a kubeconfig are not supported"), "use a token, a client certificate or an exec plugin such as kubelogin")
 	}
 	return c, u, nil
+}
+
+// repeatedName returns a name that occurs twice in one of the lists.
+func repeatedName(lists ...[]kubeconfigEntry) (string, bool) {
+	for _, entries := range lists {
+		seen := make(map[string]bool)
+		for _, e := range entries {
+			if seen[e.Name] {
+				return e.Name, true
+			}
+			seen[e.Name] = true
+		}
+	}
+	return "", false
+}
+
+// pluginConfig returns the settings that the cluster has for credential plugins, or nil.
+func (c cluster) pluginConfig() any {
+	for _, e := range c.Extensions {
+		if e.Name == "client.authentication.k8s.io/exec" {
+			return e.Extension
+		}
+	}
+	return nil
 }
 
 // content returns the value of a setting that is either inline in base64, or in a file. It returns nil if

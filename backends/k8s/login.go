@@ -26,7 +26,8 @@ const (
 // Limits of a listing.
 const (
 	pageSize = 250
-	maxPages = 2 * gat.MaxCount / pageSize
+	maxItems = 2 * gat.MaxCount
+	maxPages = 1000 // a page may have fewer items than requested, or none
 )
 
 // A login is a user's access to one namespace. It holds no connection, so it never breaks.
@@ -86,6 +87,9 @@ func encode(o object) []byte {
 	return data
 }
 
+// errExpired is the error of a request for a page of a listing that the server no longer has.
+var errExpired = errors.New("the listing has expired")
+
 // errExists matches the error of a request that creates an object whose name is in use.
 var errExists = errors.New("the object already exists")
 
@@ -117,7 +121,6 @@ func (l *login) call(ctx context.Context, method, path string, body object, resu
 		if response.Status != http.StatusUnauthorized {
 			break
 		}
-		l.client.HTTP().CloseIdleConnections() // they have the old client certificate
 	}
 
 	if err := responseError(response); err != nil || result == nil {
@@ -141,6 +144,8 @@ func responseError(r *rest.Response) error {
 		return &gat.Error{Class: gat.Denied, Err: errors.New("the API server rejected the credential, which may have expired"), Hint: loginHint}
 	case r.Status == http.StatusConflict:
 		return &gat.Error{Class: gat.Transient, Err: errExists}
+	case r.Status == http.StatusGone:
+		return &gat.Error{Class: gat.Transient, Err: errExpired}
 	case r.Status == http.StatusUnprocessableEntity:
 		return &gat.Error{Class: gat.Invalid, Err: r.Err(status.Message)}
 	case r.Status == http.StatusInternalServerError, strings.Contains(status.Message, "exceeded quota"):
@@ -149,8 +154,16 @@ func responseError(r *rest.Response) error {
 	return r.Err(status.Message)
 }
 
-// list returns the objects in a collection that match a query.
+// list returns the objects in a collection that match a query. If the listing expires, it starts again once.
 func list[T any](ctx context.Context, l *login, collection string, query url.Values) ([]T, error) {
+	all, err := listPages[T](ctx, l, collection, query)
+	if errors.Is(err, errExpired) {
+		return listPages[T](ctx, l, collection, query)
+	}
+	return all, err
+}
+
+func listPages[T any](ctx context.Context, l *login, collection string, query url.Values) ([]T, error) {
 	query = maps.Clone(query)
 	query.Set("limit", fmt.Sprint(pageSize))
 	var all []T
@@ -162,13 +175,16 @@ func list[T any](ctx context.Context, l *login, collection string, query url.Val
 		if err := l.call(ctx, http.MethodGet, l.path(collection)+"?"+query.Encode(), nil, &page); err != nil {
 			return nil, err
 		}
-		all = append(all, page.Items[:min(len(page.Items), pageSize)]...)
+		all = append(all, page.Items...) // the server may ignore the limit
+		if len(all) > maxItems {
+			break
+		}
 		if page.Metadata.Continue == "" {
 			return all, nil
 		}
 		query.Set("continue", page.Metadata.Continue)
 	}
-	return nil, &gat.Error{Class: gat.Permanent, Err: fmt.Errorf("the namespace has more than %d %s", maxPages*pageSize, collection)}
+	return nil, &gat.Error{Class: gat.Permanent, Err: fmt.Errorf("the list of the namespace's %s has more than %d items or %d pages", collection, maxItems, maxPages)}
 }
 
 // checkAccess returns an error unless the namespace exists, and the user may create everything that a job needs.
