@@ -112,10 +112,11 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	}
 
 	l := &login{
-		address: a,
-		server:  strings.TrimSuffix(cluster.Server, "/"),
-		seen:    make(map[gat.JobID]gat.JobStatus),
-		waiting: make(map[gat.JobID]time.Time),
+		address:  a,
+		server:   strings.TrimSuffix(cluster.Server, "/"),
+		withUser: make(map[gat.JobID]submission),
+		seen:     make(map[gat.JobID]gat.JobStatus),
+		waiting:  make(map[gat.JobID]time.Time),
 	}
 
 	// An open connection keeps the client certificate with which it began.

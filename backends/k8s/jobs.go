@@ -50,12 +50,16 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	var ids []gat.JobID
 	for range max(1, spec.Count) {
 		id := gat.JobID(groupOf(spec.Name) + "-" + strings.ToLower(rand.Text()[:suffixLength]))
-		if err := l.create(ctx, id, spec, script); err != nil {
+		hasUser := !l.assignsUser.Load()
+		if err := l.create(ctx, id, spec, script, hasUser); err != nil {
 			return ids, err
 		}
 		ids = append(ids, id)
 		l.mu.Lock()
 		l.waiting[id] = time.Now()
+		if hasUser {
+			l.withUser[id] = submission{spec, script}
+		}
 		l.mu.Unlock()
 	}
 	return ids, nil
@@ -63,8 +67,8 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 
 // create creates a Job and then its Secret, which the pod waits for. In this order the Secret always has an
 // owner, so it cannot be left behind.
-func (l *login) create(ctx context.Context, id gat.JobID, spec gat.JobSpec, script string) error {
-	manifest, err := l.jobManifest(id, spec)
+func (l *login) create(ctx context.Context, id gat.JobID, spec gat.JobSpec, script string, hasUser bool) error {
+	manifest, err := l.jobManifest(id, spec, hasUser)
 	if err != nil {
 		return err
 	}
@@ -112,6 +116,9 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 		if groupOfID(id) == "" {
 			continue
 		}
+		l.replacing.Lock()
+		l.takeSubmission(id)
+		l.replacing.Unlock()
 		if err := l.delete(ctx, id, foreground); err != nil {
 			return err
 		}

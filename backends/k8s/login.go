@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/internal/rest"
@@ -40,7 +41,11 @@ type login struct {
 	life   context.Context // cancelled by Close
 	cancel context.CancelFunc
 
+	assignsUser atomic.Bool // the cluster chooses the user ID of pods; see [login.omitUser]
+	replacing   sync.Mutex  // held while a Job is replaced, so that no cancellation is lost
+
 	mu        sync.Mutex
+	withUser  map[gat.JobID]submission    // the jobs whose user ID the cluster may still refuse
 	seen      map[gat.JobID]gat.JobStatus // the last result of Status for each job
 	waiting   map[gat.JobID]time.Time     // when each job that has not started yet was submitted
 	abandoned []gat.JobID                 // Jobs that may exist without their Secret, and so cannot start

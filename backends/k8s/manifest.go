@@ -75,12 +75,19 @@ func labelsOf(id gat.JobID) object {
 	return object{"app.kubernetes.io/managed-by": "zorilla", groupLabel: groupOfID(id), jobLabel: id}
 }
 
-// jobManifest returns the Job for a specification that [complete] has returned.
-func (a address) jobManifest(id gat.JobID, spec gat.JobSpec) (object, error) {
+// jobManifest returns the Job for a specification that [complete] has returned. Without hasUser, the cluster
+// must choose the user.
+func (a address) jobManifest(id gat.JobID, spec gat.JobSpec, hasUser bool) (object, error) {
 	r := spec.Resources
 	selector, err := nodeSelector(r.Constraint)
 	if err != nil {
 		return nil, err
+	}
+
+	security := object{"runAsNonRoot": true, "seccompProfile": object{"type": "RuntimeDefault"}}
+	if hasUser {
+		security["runAsUser"] = userID
+		security["runAsGroup"] = userID
 	}
 	pod := object{
 		"restartPolicy":                "Never",
@@ -89,12 +96,7 @@ func (a address) jobManifest(id gat.JobID, spec gat.JobSpec) (object, error) {
 		"enableServiceLinks":           false,
 		"nodeSelector":                 selector,
 		"containers":                   []object{a.container(id, r)},
-		"securityContext": object{
-			"runAsNonRoot":   true,
-			"runAsUser":      userID,
-			"runAsGroup":     userID,
-			"seccompProfile": object{"type": "RuntimeDefault"},
-		},
+		"securityContext":              security,
 		"volumes": []object{
 			{"name": "script", "secret": object{"secretName": id}},
 			{"name": "shm", "emptyDir": object{"medium": "Memory"}}, // the default of 64 MiB is too small for PyTorch
@@ -163,7 +165,7 @@ func (Backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 
 	group := groupOf(spec.Name)
 	id := group + "-" + strings.Repeat("x", suffixLength)
-	manifest, err := a.jobManifest(gat.JobID(id), spec)
+	manifest, err := a.jobManifest(gat.JobID(id), spec, true)
 	if err != nil {
 		return gat.Rendering{}, err
 	}

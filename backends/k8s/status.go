@@ -85,7 +85,10 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 
 	all := make([]gat.JobStatus, len(ids))
 	for i, id := range ids {
-		st := listed[id]
+		st := listed[id].JobStatus
+		if listed[id].userRefused {
+			st = l.omitUser(ctx, st)
+		}
 		all[i] = l.remember(id, st)
 		if st.State.Final() {
 			if err := l.delete(ctx, id, background); err != nil {
@@ -103,6 +106,7 @@ func (l *login) remember(id gat.JobID, listed gat.JobStatus) gat.JobStatus {
 	defer l.mu.Unlock()
 	if listed.State != gat.Queued && listed.State != gat.Held {
 		delete(l.waiting, id)
+		delete(l.withUser, id)
 	}
 	earlier, seen := l.seen[id]
 	switch {
@@ -125,14 +129,20 @@ func (l *login) Find(ctx context.Context, name string, _ time.Time) ([]gat.JobSt
 	var found []gat.JobStatus
 	for _, id := range slices.Sorted(maps.Keys(listed)) {
 		if !listed[id].State.Final() && len(found) < gat.MaxCount {
-			found = append(found, listed[id])
+			found = append(found, listed[id].JobStatus)
 		}
 	}
 	return found, err
 }
 
+// A listedJob is the status of a job in a listing.
+type listedJob struct {
+	gat.JobStatus
+	userRefused bool // see [refusesUser]
+}
+
 // listJobs returns the status of all jobs in the given groups.
-func (l *login) listJobs(ctx context.Context, groups []string) (map[gat.JobID]gat.JobStatus, error) {
+func (l *login) listJobs(ctx context.Context, groups []string) (map[gat.JobID]listedJob, error) {
 	if len(groups) == 0 {
 		return nil, nil
 	}
@@ -160,11 +170,12 @@ func (l *login) listJobs(ctx context.Context, groups []string) (map[gat.JobID]ga
 		return warnings[of.UID]
 	}
 
-	listed := make(map[gat.JobID]gat.JobStatus)
+	listed := make(map[gat.JobID]listedJob)
 	for _, j := range jobs {
 		if st := statusOf(j, podOf[j.Metadata.Name], lastWarning); groupOfID(st.ID) != "" {
+			userRefused := st.State == gat.Held && refusesUser(st.Reason) // before the reason is shortened
 			st.Reason = rest.Text(st.Reason)
-			listed[st.ID] = st
+			listed[st.ID] = listedJob{st, userRefused}
 		}
 	}
 	return listed, nil
