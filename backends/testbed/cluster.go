@@ -94,6 +94,7 @@ func Clusters(t testing.TB, specs ...Spec) *Grid {
 	g.requireCondor(t)
 	require(t, g.packages()...)
 	g.requireOAR(t)
+	g.requireSlurm(t)
 	return startForTest(t, func(ctx context.Context) (*Grid, error) { return g, g.start(ctx) })
 }
 

@@ -16,8 +16,10 @@ const (
 	// its partition's limits stays pending forever. The partitions are:
 	//   - "batch", the default;
 	//   - "short", with the first two nodes and at most two minutes and one node per job;
-	//   - "members", for the account "physics", which no user has;
+	//   - "members", for the account "physics", which no user has; see [Cluster.ChecksAccounts];
 	//   - "down", which starts no jobs.
+	//
+	// If ZORILLA_SLURM_DEBIAN names a Debian release, such as "unstable", the hosts boot from a [Root] with that release's Slurm.
 	Slurm System = "slurm"
 	// OAR is OAR 2.5.9 with PostgreSQL, or OAR 2.6.1 if ZORILLA_OAR_DEBIAN is "trixie". Its hosts boot from a
 	// [Root], and tests are skipped unless ZORILLA_LONG is set. Each node has 16 cores and no GPUs. The

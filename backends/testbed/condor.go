@@ -3,7 +3,6 @@ package testbed
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -68,11 +67,7 @@ func (g *Grid) requireCondor(t testing.TB) {
 			continue
 		}
 		long.Require(t)
-		root := Root{Release: "trixie", Packages: []string{"condor"}}.layers(t)
-		for _, h := range c.Hosts() {
-			h.root = root
-			h.disks = slices.Concat(h.disks, Server{}.disks("")) // Java
-		}
+		c.bootFrom(t, Root{Release: "trixie", Packages: []string{"condor"}})
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -51,11 +50,7 @@ func (g *Grid) requireOAR(t testing.TB) {
 		}
 		long.Require(t)
 		packages := []string{"oar-server", "oar-server-pgsql", "oar-user", "oar-user-pgsql", "oar-node", "postgresql"}
-		root := Root{Release: cmp.Or(os.Getenv("ZORILLA_OAR_DEBIAN"), "bookworm"), Packages: packages}.layers(t)
-		for _, h := range c.Hosts() {
-			h.root = root
-			h.disks = slices.Concat(h.disks, Server{}.disks("")) // Java
-		}
+		c.bootFrom(t, Root{Release: cmp.Or(os.Getenv("ZORILLA_OAR_DEBIAN"), "bookworm"), Packages: packages})
 	}
 }
 

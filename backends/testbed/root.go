@@ -17,7 +17,7 @@ import (
 // A Root is a root file system: a minimal Debian with sshd, curl, jq, openssl, procps and iproute2, and a layer of
 // further packages. Both parts are built once, by [Cached]. No package starts a daemon.
 type Root struct {
-	// Release is "bookworm" for Debian 12 or "trixie" for Debian 13.
+	// Release is "bookworm" for Debian 12, "trixie" for Debian 13, or "unstable".
 	Release string
 	// Packages are installed on top of the minimal system, without the packages that they recommend.
 	Packages []string
@@ -100,6 +100,16 @@ func (s Server) disks(dir string) []disk {
 	// A directory must be mounted before those inside it.
 	slices.SortFunc(disks, func(a, b disk) int { return strings.Compare(a.at, b.at) })
 	return disks
+}
+
+// bootFrom gives the cluster's hosts a root file system of their own, and the machine's Java. They must not have started yet.
+func (c *Cluster) bootFrom(t testing.TB, r Root) {
+	t.Helper()
+	layers := r.layers(t)
+	for _, h := range c.Hosts() {
+		h.root = layers
+		h.disks = slices.Concat(h.disks, Server{}.disks(""))
+	}
 }
 
 // bootServer connects h to the client's network and starts it.

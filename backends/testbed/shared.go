@@ -64,6 +64,7 @@ func SharedCluster(t testing.TB, spec Spec) *Cluster {
 	g.requireCondor(t)
 	require(t, g.packages()...)
 	g.requireOAR(t)
+	g.requireSlurm(t)
 	c, err := takeCluster(spec, g)
 	if err != nil {
 		t.Fatalf("start shared cluster: %v", err)

@@ -6,9 +6,12 @@ import (
 	"crypto/rand"
 	_ "embed"
 	"fmt"
+	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"testing"
 )
 
 // Slurm's ports. The range for srun is fixed so that a firewall can allow it.
@@ -42,12 +45,45 @@ type slurm struct {
 //go:embed slurmdbd.sh
 var accountingScript string
 
-func (s *slurm) packages() []string {
-	list := []string{"slurm-wlm", "slurm-client", "munge"}
-	if s.Spec.Accounting {
-		list = append(list, "slurmdbd", "slurm-wlm-mysql-plugin", "mariadb-server-core", "mariadb-client-core")
+// slurmRelease returns the Debian release whose Slurm the clusters run, or "" for the machine's own.
+func slurmRelease() string { return os.Getenv("ZORILLA_SLURM_DEBIAN") }
+
+// requireSlurm builds the root file system of the grid's Slurm hosts, unless they have the machine's files.
+func (g *Grid) requireSlurm(t testing.TB) {
+	t.Helper()
+	for _, c := range g.Clusters {
+		if c.Spec.System != Slurm || slurmRelease() == "" {
+			continue
+		}
+		packages := slices.Concat(slurmPackages, accountingPackages, []string{"python3", "python3-venv", "xz-utils"})
+		c.bootFrom(t, Root{Release: slurmRelease(), Packages: packages})
 	}
-	return list
+}
+
+var (
+	slurmPackages      = []string{"slurm-wlm", "slurm-client", "munge"}
+	accountingPackages = []string{"slurmdbd", "slurm-wlm-mysql-plugin", "mariadb-server-core", "mariadb-client-core"}
+)
+
+func (s *slurm) packages() []string {
+	switch {
+	case slurmRelease() != "":
+		return nil
+	case s.Spec.Accounting:
+		return slices.Concat(slurmPackages, accountingPackages)
+	}
+	return slurmPackages
+}
+
+// ChecksAccounts reports whether a Slurm cluster's partition "members" forbids other accounts. Since 23.02, that needs accounting.
+func (c *Cluster) ChecksAccounts(t testing.TB) bool {
+	t.Helper()
+	out, err := c.Head.Exec(t.Context(), "sbatch", "--version")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, version, _ := strings.Cut(string(out), " ")
+	return c.Spec.Accounting || version < "23.02"
 }
 
 func (s *slurm) disks() []string { return []string{slurmState} }
@@ -173,6 +209,9 @@ func (s *slurm) start(ctx context.Context, h *Host) error {
 	commands := [][]string{
 		{"sh", "-c", slurmDirs},
 		{"runuser", "-u", "munge", "--", "/usr/sbin/munged", "--force"},
+	}
+	if h.root != "" {
+		commands = append(commands, []string{"ln", "-sf", javaHome + "/bin/java", "/usr/local/bin/java"})
 	}
 	if h == s.Head && s.Spec.Accounting {
 		commands = append(commands, []string{"sh", "-c", accountingScript, "sh", s.Spec.Name})

@@ -67,6 +67,9 @@ func TestSlurm(t *testing.T) {
 			"account":    {"-p members -A bio", "account not known"},
 			"down":       {"-p down", "PartitionDown"},
 		} {
+			if name == "account" && !c.ChecksAccounts(t) {
+				continue
+			}
 			out, _ := as(t, c.Head, `id=$(sbatch --parsable -o /dev/null `+s.args+` --wrap true 2>&1) || { echo "$id"; exit; }
 				for i in $(seq 100); do
 					reason=$(squeue -h -j $id -o %R)

@@ -17,6 +17,8 @@ mkdir $data
 mariadb-install-db $database --force --skip-test-db >/run/database.log 2>&1 || { cat /run/database.log >&2; exit 1; }
 /usr/sbin/mariadbd $database --socket=/run/database.socket --bind-address=127.0.0.1 --skip-grant-tables </dev/null >/run/database.log 2>&1 &
 retry grep -q "ready for connections" /run/database.log
+# slurmdbd 26.05.5 fails with MariaDB's newest client library if it has to create its database.
+mariadb --no-defaults --socket=/run/database.socket -e 'CREATE DATABASE slurm_acct_db'
 
 install -m 600 -o slurm /dev/stdin /etc/slurm/slurmdbd.conf <<END
 AuthType=auth/munge

@@ -107,6 +107,7 @@ func WideArea(t testing.TB, places ...Place) *WAN {
 		requirePBS(t, c.Spec)
 		require(t, c.system.packages()...)
 	}
+	w.clusters.requireSlurm(t)
 	return startForTest(t, w.start)
 }
 

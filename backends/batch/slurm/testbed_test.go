@@ -47,9 +47,9 @@ func TestRealQueue(t *testing.T) {
 		"GPUs":       ask(gat.Resources{GPUs: 3}, "gpus="),
 		"flag":       ask(gat.Resources{Native: []string{"--no-such-flag"}}, "native="),
 	}
-	h.Waiting = map[string]queuetest.Refusal{
-		"account": ask(gat.Resources{Queue: "members", Account: "bio"}, "account"),
-		"held":    ask(gat.Resources{Native: []string{"--hold"}}, "JobHeldUser"),
+	h.Waiting = map[string]queuetest.Refusal{"held": ask(gat.Resources{Native: []string{"--hold"}}, "JobHeldUser")}
+	if h.Cluster.ChecksAccounts(t) {
+		h.Waiting["account"] = ask(gat.Resources{Queue: "members", Account: "bio"}, "account")
 	}
 	h.Warned = &gat.Resources{}
 	h.Warn = "scancel --batch --signal=USR1"
