@@ -185,6 +185,9 @@ type JobStatus struct {
 	// Key is the site setting that the user would have to change, if a job is held because of the size of its request.
 	// See [Error].Key. For a queued job, "walltime" means that it waits for a limit on the time of all running jobs together.
 	Key string
+
+	// Hint tells the user what to do about a job that is held for another cause than its size. It may be empty.
+	Hint string
 }
 
 // An Eviction is a reason for which the middleware takes a running job's nodes away. The zero value means none.

@@ -3,7 +3,7 @@
 // Slurm accepts jobs that can never start. A job that exceeds the partition's time limit or number of
 // nodes waits forever at one site and is rejected at another. Both limits are therefore checked against
 // the site's description before submission, and a job with a reason such as PartitionTimeLimit is reported
-// as held.
+// as held. So is a job whose account, QOS or group the partition forbids.
 //
 // One squeue command lists all of the user's jobs, including finished ones for as long as the controller
 // remembers them (MinJobAge). Exit statuses and forgotten jobs are looked up with sacct if accounting

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,7 +24,7 @@ var (
 // maxGPUModels is more than the models of GPU that any cluster has.
 const maxGPUModels = 100
 
-// facts parses the output of probe.sh.
+// facts parses the output of access.sh and probe.sh.
 func facts(out string) (*batch.Facts, error) {
 	s := batch.Sections(out)
 	if s["partitions"] == nil || s["accounts"] == nil {
@@ -36,18 +37,9 @@ func facts(out string) (*batch.Facts, error) {
 	}
 
 	f := &batch.Facts{Features: make(map[string][]string), Largest: make(map[string]batch.Node)}
-	for _, line := range s["version"] {
-		if m := versionForm.FindString(line); m != "" {
-			f.Info.Version = m
-		}
-	}
+	f.Info.Version = parseVersion(s["version"])
 
-	config := make(map[string]string)
-	for _, line := range s["config"] {
-		if m := setting.FindStringSubmatch(line); m != nil {
-			config[m[1]] = m[2]
-		}
-	}
+	config := parseConfig(s["config"])
 	if n, ok := batch.Number(config["MaxArraySize"]); ok && n > 1 {
 		f.MaxTasks = n - 1
 	}
@@ -86,12 +78,31 @@ func facts(out string) (*batch.Facts, error) {
 	setDefaultWalltimes(f.Info.Queues, s["limits"])
 	setFree(f.Info.Queues, s["free"])
 	setJobLimits(f.Info.Queues, s)
-	markForbidden(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
+	markForbidden(f, s)
 	if enforce := config["AccountingStorageEnforce"]; strings.Contains(enforce, "associations") && len(f.Info.Accounts) == 0 {
 		f.Info.Notes = append(f.Info.Notes, "Slurm's accounting has no account for this user.")
 	}
 
 	return f, nil
+}
+
+// parseVersion parses the output of "sbatch --version". The result is empty if that has no version.
+func parseVersion(lines []string) (version string) {
+	for _, line := range lines {
+		version = cmp.Or(versionForm.FindString(line), version)
+	}
+	return version
+}
+
+// parseConfig parses the output of "scontrol show config".
+func parseConfig(lines []string) map[string]string {
+	config := make(map[string]string)
+	for _, line := range lines {
+		if m := setting.FindStringSubmatch(line); m != nil {
+			config[m[1]] = m[2]
+		}
+	}
+	return config
 }
 
 // partition parses a line "name*|up|1:00:00|A/I/O/T|A/I/O/T". The last two fields count nodes and cores.
@@ -262,31 +273,4 @@ func setFree(queues []gat.QueueState, lines []string) {
 			q.Free = append(q.Free, gat.NodeSize{Cores: cores, Memory: int64(mib) << 20})
 		}
 	}
-}
-
-// markForbidden marks the partitions that do not accept this user's jobs as unusable.
-func markForbidden(f *batch.Facts, limits []string, groups []string) {
-	for _, line := range limits {
-		p := partitionSettings(line)
-		i := slices.IndexFunc(f.Info.Queues, func(q gat.QueueState) bool { return q.Name == p["PartitionName"] })
-		if i < 0 || !f.Info.Queues[i].Usable {
-			continue
-		}
-		q := &f.Info.Queues[i]
-		switch {
-		case !allows(p["AllowGroups"], groups):
-			q.Usable = false
-			q.Why = "only for the groups " + p["AllowGroups"]
-		case len(f.Info.Accounts) > 0 && !allows(p["AllowAccounts"], f.Info.Accounts):
-			q.Usable = false
-			q.Why = "only for the accounts " + p["AllowAccounts"]
-		}
-	}
-}
-
-func allows(list string, mine []string) bool {
-	if list == "" || list == "ALL" {
-		return true
-	}
-	return slices.ContainsFunc(strings.Split(list, ","), func(s string) bool { return slices.Contains(mine, s) })
 }

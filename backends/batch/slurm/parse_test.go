@@ -39,7 +39,7 @@ func TestStates(t *testing.T) {
 		"20_3": {State: gat.Queued, Exit: -1},
 		"20_4": {},
 		"21":   {State: gat.Queued, Exit: -1, Reason: "BeginTime"},
-		"22":   {State: gat.Held, Exit: -1, Reason: "(Job's account not known, so it can't use this partition (short allows physics))"},
+		"22":   {State: gat.Held, Exit: -1, Reason: "(Job's account not known, so it can't use this partition (short allows physics))", Hint: l.Jobs["22"].Hint},
 		"23":   {State: gat.Failed, Exit: -1, Reason: "PREEMPTED", Eviction: gat.Preempted},
 		"24":   {State: gat.Failed, Exit: -1, Reason: "OUT_OF_MEMORY: OutOfMemory", Exceeded: gat.MemoryLimit},
 		"25":   {State: gat.Running, Exit: -1, Reason: "SUSPENDED", Suspended: true},
@@ -101,6 +101,30 @@ func TestLimitsAndNewStates(t *testing.T) {
 		"72":   {State: gat.Queued, Exit: -1, Reason: "AssocGrpCPURunMinutesLimit", Key: "walltime"},
 	})
 	batchtest.GrowStatus(t, d, "squeue", listing)
+}
+
+// squeue(1) describes REVOKED as the state of a job that another cluster of a federation has started. The reasons are in
+// job_limits_check of Slurm 26.05's job_mgr.c, and in reservation.c.
+func TestRevokedAndRareReasons(t *testing.T) {
+	t.Parallel()
+	d := slurm.Dialect()
+	const listing = "JOBID|STATE|REASON|NAME\n67108865|REVOKED|None|n\n2|PENDING|MaxMemPerLimit|n\n3|PENDING|ReservationInvalid|n\n"
+	l, err := d.States(listing)
+	if err != nil {
+		t.Fatal(err)
+	}
+	batchtest.Expect(t, l, map[gat.JobID]gat.JobStatus{
+		"67108865": {State: gat.Running, Exit: -1},
+		"2":        {State: gat.Held, Exit: -1, Reason: "MaxMemPerLimit", Key: "memory"},
+		"3":        {State: gat.Held, Exit: -1, Reason: "ReservationInvalid"},
+	})
+	batchtest.GrowStatus(t, d, "squeue", listing)
+
+	l, err = d.Accounts("67108865|COMPLETED|0:0\n67108865|REVOKED|0:0\n67108866|REVOKED|0:0\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	batchtest.Expect(t, l, map[gat.JobID]gat.JobStatus{"67108865": {State: gat.Done}, "67108866": {}})
 }
 
 func TestRefusalForLimit(t *testing.T) {

@@ -1,20 +1,14 @@
-echo '== version'
-sbatch --version
+# This follows access.sh, and uses its variables.
 echo '== clusters'
 echo "${SLURM_CLUSTERS-}"
 echo '== partitions'
 sinfo -a -h -o '%P|%a|%l|%F|%C' || exit
-echo '== limits'
-scontrol -a -o show partition 2>/dev/null
 echo '== features'
 sinfo -a -h -o '%P|%f'
 echo '== sizes'
 sinfo -a -h -e -o '%P|%c|%m|%G'
 echo '== nodes'
 sinfo -a -h -N -o '%N' | sort -u | head -n 16
-echo '== config'
-gat_config=$(scontrol show config 2>/dev/null | grep -E '^(AccountingStorage(Enforce|Type)|ClusterName|MaxArraySize|SchedulerParameters|SelectType(Parameters)?)[ =]')
-echo "$gat_config"
 echo '== free'
 # Each line has a number of nodes, their partition, the idle cores and the unallocated MiB of each, and 1 if they run no job.
 # Nodes that can start no job have 0 cores. Nodes that Slurm powers up on demand or clears after a job count as available.
@@ -28,19 +22,11 @@ NF != 5 || split($3, cores, "/") != 4 { next }
 	if ($2 !~ /^(idle|mix|plnd|comp)[-~#%?]?$/ || cores[2] < 1 || (counted && mib < 1)) print $1, 0, 0, 0
 	else printf "%s %d %d %d\n", $1, cores[2], mib, cores[1] == 0
 }' | sort -k1,1 -k2,2nr -k3,3nr | awk '++nodes[$1] <= 256' | uniq -c | head -n 20000
-echo '== groups'
-id -Gn
-echo '== accounts'
-case $gat_config in
-*accounting_storage/none*) ;;
-*) sacctmgr -n -P show assoc user="$(id -un)" format=Account 2>/dev/null | sort -u | head -n 100 ;;
-esac
 # The limits below are those of the default account and QOS, which the user's environment may replace.
 gat_enforced=$(echo "$gat_config" | grep -E '^AccountingStorageEnforce.*(limits|safe)')
 if [ -n "$gat_enforced" ] && [ -z "${SBATCH_ACCOUNT-}${SBATCH_QOS-}" ]; then
-	gat_cluster=$(echo "$gat_config" | sed -n 's/^ClusterName *= *//p')
 	echo '== associations'
-	gat_own=$(sacctmgr -n -P show user "$(id -un)" withassoc cluster="$gat_cluster" \
+	gat_own=$(sacctmgr -n -P show user "$gat_user" withassoc cluster="$gat_cluster" \
 		format=DefaultAccount,Account,Partition,DefaultQOS,QOS,MaxJobs,GrpJobs,MaxSubmitJobs,GrpSubmitJobs,GrpTRESRunMins 2>/dev/null |
 		awk -F'|' 'NF == 10 && $1 == $2' | head -n 1000)
 	echo "$gat_own"

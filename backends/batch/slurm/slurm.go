@@ -12,7 +12,7 @@ import (
 )
 
 // Shell code that sets a job's variables, finds the time limit that Slurm has chosen, checks whether it
-// was cancelled, starts a multi-node job on each node, and probes the site.
+// was cancelled, starts a multi-node job on each node, describes the rules for access, and probes the site.
 var (
 	//go:embed env.sh
 	envText string
@@ -22,6 +22,8 @@ var (
 	cancelledText string
 	//go:embed spread.sh
 	spreadText string
+	//go:embed access.sh
+	accessText string
 	//go:embed probe.sh
 	probeText string
 )
@@ -59,7 +61,7 @@ func Dialect() *batch.Dialect {
 		IDs:       ids,
 		Env:       env,
 		Spread:    func(*batch.Job) string { return spreadText },
-		Status:    func([]gat.JobID) string { return statusText },
+		Status:    func([]gat.JobID) string { return statusText + fmt.Sprintf(explainText, accessText) },
 		States:    states,
 		Account:   account,
 		Accounts:  accounts,
@@ -68,7 +70,7 @@ func Dialect() *batch.Dialect {
 		Inside:    inside,
 		Growing:   growing(),
 		Naming:    &batch.Naming{Script: namesText, Add: addName},
-		Probe:     probeText,
+		Probe:     accessText + probeText,
 		Facts:     facts,
 		Faults:    slices.Concat(limitFaults, faults),
 
@@ -112,11 +114,7 @@ func submit(j *batch.Job) ([]string, error) {
 		add("--mem=%dM", (r.Memory+1<<20-1)>>20)
 	}
 	if r.GPUs > 0 {
-		if v := version(j.Facts); v != "" && before(v, 19, 5) {
-			add("--gres=gpu:%d", r.GPUs)
-		} else {
-			add("--gpus-per-node=%d", r.GPUs)
-		}
+		add("--gpus-per-node=%d", r.GPUs)
 	}
 
 	if r.Walltime > 0 {
@@ -147,7 +145,10 @@ func submit(j *batch.Job) ([]string, error) {
 	}
 
 	native, err := batch.Native(r.Native)
-	return append(argv, native...), err
+	if err != nil {
+		return nil, err
+	}
+	return mergeGPUFlags(append(argv, native...), version(j.Facts))
 }
 
 // refusalHint helps at clusters whose submit filter forbids --mem.
@@ -237,6 +238,8 @@ exec srun $gat_more --jobid="$gat_j" --relative=%[2]d --nodes=1 --ntasks=1 --qui
 }
 
 var faults = []batch.Fault{
+	{Match: lazyregexp.New(`mutually exclusive`), Class: gat.Invalid, Hint: "remove one of these flags from the site's key native, or unset its SBATCH_ variable at the site"},
+	{Match: lazyregexp.New(`(?i)invalid qos`), Class: gat.Invalid, Hint: hintQOS},
 	{Match: lazyregexp.New(`(?i)invalid partition|partition specification|not permitted to use this partition|required partition not available`), About: batch.Queue},
 	{Match: lazyregexp.New(`(?i)invalid account|account specified is invalid|invalid account or account/partition|(specify|requires?) (an )?(--)?account\b`), About: batch.Account},
 	{Match: lazyregexp.New(`(?i)invalid feature|invalid constraint`), About: batch.Constraint},
@@ -246,7 +249,7 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)memory specification can not|memory required by task is not available`), About: batch.Memory},
 	{Match: lazyregexp.New(`(?i)invalid generic resource|invalid gres|gpus`), About: batch.GPUs},
 	{Match: lazyregexp.New(`(?i)requested node configuration is not available|more processors requested`), About: batch.Size},
-	{Match: lazyregexp.New(`(?i)unrecognized option|invalid option|unknown option|requires an argument|invalid qos|invalid license|invalid reservation|requested reservation`), About: batch.NativeFlags},
+	{Match: lazyregexp.New(`(?i)unrecognized option|invalid option|unknown option|requires an argument|invalid license|invalid reservation|requested reservation`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)script.*too (large|long|big)|other parameter too long`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share", Key: "shared"},
 	{Match: lazyregexp.New(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: batch.HintArraySize, JobLimit: true},
 	{Match: lazyregexp.New(`(Max|Grp)SubmitJob`), Class: gat.Transient, Hint: batch.HintJobLimit, JobLimit: true},

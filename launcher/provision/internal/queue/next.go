@@ -257,6 +257,9 @@ func (q *Queue) findOversized() *gat.JobStatus {
 // holdError returns the error for a job that the scheduler has held for too long.
 func (j *job) holdError(held time.Duration) error {
 	err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, held, orUnknown(j.reason))
+	if j.hint != "" {
+		return hint.Errorf(err, "%s", j.hint)
+	}
 	if j.key != "" {
 		return hint.Errorf(err, "change the request with --set %s=VALUE", j.key)
 	}

@@ -101,6 +101,7 @@ type job struct {
 	reason   string
 	limit    gat.Limit
 	key      string // see [gat.JobStatus]
+	hint     string // see [gat.JobStatus]
 	eviction gat.Eviction
 	exit     int       // exit status; -1 if unknown
 	since    time.Time // when the job's current state was first seen
@@ -356,6 +357,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	j.start = st.Start
 	j.limit = st.Exceeded
 	j.key = st.Key
+	j.hint = st.Hint
 	j.atJobLimit = st.AtJobLimit
 	j.eviction = st.Eviction
 	j.listed = j.listed || !st.Assumed

@@ -249,6 +249,19 @@ func TestHeld(t *testing.T) {
 	}
 }
 
+// A job that is held for another cause than its size is not replaced by a smaller one, and the error has the scheduler's hint.
+func TestHeldWithHint(t *testing.T) {
+	const advice = "--set account=NAME"
+	x := begin(t, queue.Limits{Pilots: 1, Hold: time.Minute})
+	ids := x.submit(1)
+	x.UpdateStatus(x.now, gat.JobStatus{ID: ids[0], State: gat.Held, Exit: -1, Hint: advice})
+	x.want(queue.Actions{})
+	x.pass(time.Minute).want(queue.Actions{Cancel: ids})
+	if err := x.Err(); err == nil || !strings.Contains(err.Error(), advice) {
+		t.Errorf("Err() = %v, want the hint %q", err, advice)
+	}
+}
+
 func TestRefused(t *testing.T) {
 	down := errors.New("unable to contact slurm controller")
 	x := begin(t, queue.Limits{Pilots: 2})
