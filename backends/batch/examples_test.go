@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -79,6 +80,30 @@ func TestExampleAnswers(t *testing.T) {
 				t.Errorf("Find with a failing status command: got %v, want a transient error", err)
 			}
 		})
+	}
+}
+
+// LSF's Configuration Reference describes the variables with which a user chooses defaults. LSB_DEFAULTPROJECT names the
+// project that is charged. bsub must get those, but not the variables of a job in which Zorilla was started.
+func TestLSFKeepsDefaults(t *testing.T) {
+	t.Parallel()
+	defaults := []string{"LSB_DEFAULTPROJECT=p", "LSB_DEFAULTQUEUE=q", "LSB_DEFAULT_JOBGROUP=/j", "LSB_DEFAULT_USERGROUP=u"}
+	f := batchtest.Scripted(t, exampleDialect(t, "lsf"), local.Backend{})
+	f.Env = append([]string{"LSB_JOBID=5", "LSB_QUEUE=other"}, defaults...)
+	f.Command(t, "bsub", `cat >/dev/null; env | grep ^LSB_ >"$GAT_QUEUE/given"; echo 'Job <811> is submitted'`)
+	l := f.Open(t)
+	defer l.Close()
+
+	_, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	given, err := os.ReadFile(filepath.Join(f.Dir, "given"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := slices.Sorted(strings.FieldsSeq(string(given))); !slices.Equal(got, defaults) {
+		t.Errorf("bsub got %q, want %q", got, defaults)
 	}
 }
 

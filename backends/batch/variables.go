@@ -62,7 +62,8 @@ var (
 	customVariables = Variables{
 		Job: slices.Concat(SlurmVariables.Job, PBSVariables.Job[:len(PBSVariables.Job)-1], []string{"JOB_ID", "NSLOTS", "PE_HOSTFILE", "SGE_*", "LSB_*",
 			"LS_JOBPID", "LS_SUBCWD", "OAR_*", "COBALT_*", "FLUX_*"}),
-		Keep: slices.Concat(SlurmVariables.Keep, SGEVariables.Keep),
+		// LSF's defaults choose the queue, the groups, and the project that is charged.
+		Keep: slices.Concat(SlurmVariables.Keep, SGEVariables.Keep, []string{"LSB_DEFAULT*"}),
 		View: slices.Concat(SlurmVariables.View, PBSVariables.View),
 	}
 )
