@@ -149,9 +149,9 @@ qdel)
 	done
 	exit $s
 	;;
-pbsdsh) # -n NUMBER -- COMMAND...: runs it with a minimal environment and no input
+pbsdsh) # -n NUMBER -- COMMAND...: runs it with a minimal environment and no input, and exits with 0
 	shift 3
-	exec env -i PBS_JOBID=x "$@" </dev/null
+	env -i PBS_JOBID=x "$@" </dev/null >/dev/null 2>&1 || echo "pbsdsh: task 0x00000002 exit status $?"
 	;;
 ssh) # -o OPTION... HOST LINE
 	while [ "$1" = -o ]; do

@@ -9,7 +9,7 @@
 // backslash, and a finished job makes the command fail. Instead, qselect lists the job IDs and the dialect
 // parses the text of qstat -f for them, after joining folded lines. Each ID must appear either in that
 // text or in an error message. Exit statuses are read only for finished jobs, and never for the parent of
-// an array, where they are meaningless.
+// an array, where they are meaningless. A task that the server has forgotten shows those of its array.
 //
 // Job IDs have the form that qsub prints: 3.server, or 5[1].server for an array task.
 package pbs

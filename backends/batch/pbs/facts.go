@@ -1,6 +1,7 @@
 package pbs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,7 +19,7 @@ var (
 	heading     = lazyregexp.New(`^(?:Queue|Server): (\S+)$`)
 
 	// unavailable matches the states of a node whose unassigned cores no job can get.
-	unavailable = lazyregexp.New(`down|offline|unknown|stale|maintenance|exclusive`)
+	unavailable = lazyregexp.New(`down|offline|unknown|unresolvable|Stale|initializing|provisioning|maintenance|exclusive|busy`)
 )
 
 // facts parses the output of probe.sh.
@@ -70,7 +71,8 @@ func facts(out string) (*batch.Facts, error) {
 			f.Largest[q.Name] = largest
 			q.Sizes = all.Sizes
 		}
-		if d, ok := batch.ParseWalltime(a["resources_max.walltime"], time.Second); ok {
+		limit := cmp.Or(a["resources_max.walltime"], server["resources_max.walltime"]) // the queue's may be the higher
+		if d, ok := batch.ParseWalltime(limit, time.Second); ok {
 			q.MaxWalltime = d
 		}
 		q.DefaultWalltime = defaultWalltime(server, a, q.MaxWalltime)
@@ -92,10 +94,9 @@ func facts(out string) (*batch.Facts, error) {
 			q.State = "started"
 		}
 
-		inGroup := func(g string) bool { return slices.Contains(groups, strings.TrimSpace(g)) }
-		if a["acl_group_enable"] == "True" && !slices.ContainsFunc(strings.Split(a["acl_groups"], ","), inGroup) {
+		if why := whyForbidden(a, user, groups); why != "" {
 			q.Usable = false
-			q.Why = "only for the groups " + a["acl_groups"]
+			q.Why = why
 		}
 		f.Info.Queues = append(f.Info.Queues, q)
 	}

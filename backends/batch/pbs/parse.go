@@ -1,7 +1,6 @@
 package pbs
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -116,21 +115,25 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 	return &l, seen, flush()
 }
 
-// stateTable classifies a job's state, followed by a space and its comment.
+// stateTable classifies a job's state, its Hold_Types and its comment, with a space between them. qstat prints the waiting
+// tasks of an array with the state Q and the other attributes of the array, so only Hold_Types shows that they are held.
 var stateTable = batch.NewStateTable(
-	batch.StateRule{Pattern: `^H |^[QWTM] .*(Can Never Run|Queue not started)`, Phase: batch.Held},
+	batch.StateRule{Pattern: `^H |^Q [uosp]+ |^[QWTM] .*(` + neverRuns + `|Queue not started|zero shares for fairshare)`, Phase: batch.Held},
 	batch.StateRule{Pattern: `^[QWTM] .*(job limit (has been )?reached|has reached .*running (job )?limit)`, Phase: batch.Limited},
+	batch.StateRule{Pattern: `^[FX] |^M .*Job finished at`, Phase: batch.Ended},
 	batch.StateRule{Pattern: `^[QWTM] `, Phase: batch.Queued},
 	batch.StateRule{Pattern: `^[REB] `, Phase: batch.Running},
 	batch.StateRule{Pattern: `^[SU] `, Phase: batch.Suspended},
-	batch.StateRule{Pattern: `^[FX] `, Phase: batch.Ended},
 )
+
+// neverRuns starts the comment of a job that would not fit even if the cluster were empty.
+const neverRuns = "Can Never Run"
 
 // state converts a job's attributes to its status.
 func state(a map[string]string) gat.JobStatus {
 	st := gat.JobStatus{Exit: -1}
 	comment := a["comment"]
-	switch stateTable.Phase(a["job_state"] + " " + comment) {
+	switch stateTable.Phase(a["job_state"] + " " + a["Hold_Types"] + " " + comment) {
 	case batch.Queued:
 		st.State = gat.Queued
 		st.Reason = comment
@@ -139,11 +142,7 @@ func state(a map[string]string) gat.JobStatus {
 		st.Reason = comment
 		st.AtJobLimit = true
 	case batch.Held:
-		st.State = gat.Held
-		st.Reason = cmp.Or(comment, "held (Hold_Types = "+a["Hold_Types"]+")")
-		if a["job_state"] != "H" && strings.Contains(comment, "Can Never Run") {
-			st.Key = "cores" // or another resource of the nodes
-		}
+		return held(a)
 	case batch.Running:
 		st.State = gat.Running
 	case batch.Suspended:
@@ -158,6 +157,40 @@ func state(a map[string]string) gat.JobStatus {
 	return st
 }
 
+// lackingResource matches the scheduler's comment about a resource that the nodes, the queue or the server lack.
+var lackingResource = lazyregexp.New(`Insufficient amount of (?:queue |server )?resource: (\S+)`)
+
+// keysOfResources maps the resources that Zorilla requests to the site's keys.
+var keysOfResources = map[string]string{"ncpus": "cores", "mem": "memory", "vmem": "memory", "ngpus": "gpus"}
+
+// held returns the status of a job that will not start without intervention.
+func held(a map[string]string) gat.JobStatus {
+	comment := a["comment"]
+	st := gat.JobStatus{State: gat.Held, Exit: -1, Reason: comment}
+	if strings.Trim(a["Hold_Types"], "n") != "" || a["job_state"] == "H" {
+		if !strings.Contains(strings.ToLower(comment), "held") { // the comment dates from before the hold
+			st.Reason = strings.TrimSuffix("held (Hold_Types = "+a["Hold_Types"]+"); "+comment, "; ")
+		}
+		return st
+	}
+	if !strings.Contains(comment, neverRuns) {
+		return st
+	}
+
+	m := lackingResource.FindStringSubmatch(comment)
+	switch {
+	case strings.Contains(comment, "Not enough total nodes"):
+		st.Key = "pilots"
+	case m == nil:
+		st.Key = "cores"
+	case keysOfResources[m[1]] != "":
+		st.Key = keysOfResources[m[1]]
+	default:
+		st.Hint = "request another resource with --set constraint=VALUE or --set native=FLAG, or choose another queue with --set queue=NAME"
+	}
+	return st
+}
+
 // limits holds the values of Exit_status for jobs that PBS has killed for exceeding a limit.
 var limits = map[string]gat.Limit{"-26": gat.MemoryLimit, "-27": gat.MemoryLimit, "-28": gat.TimeLimit, "-29": gat.TimeLimit}
 
@@ -168,7 +201,16 @@ func ended(a map[string]string) gat.JobStatus {
 	text, has := a["Exit_status"]
 	negative := strings.HasPrefix(text, "-")
 	code, ok := batch.Number(strings.TrimPrefix(text, "-"))
+
+	// A server that keeps no record of an array's task describes it with the attributes of the array. Their Exit_status
+	// belongs to the task that has ended last.
+	isOfArray := has && strings.HasPrefix(a["comment"], "Subjob ")
 	switch {
+	case a["job_state"] == "M": // the job has ended at another server, which does not report how
+	case isOfArray && a["comment"] == "Subjob terminated":
+		st.State = gat.Cancelled
+	case isOfArray:
+		st.Reason += ", and PBS has no record of its exit status"
 	case !has:
 		st.State = gat.Cancelled
 	case !ok || negative:

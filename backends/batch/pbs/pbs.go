@@ -215,25 +215,36 @@ func ids(out string, j *batch.Job) []gat.JobID {
 	return found
 }
 
+// env returns shell code that sets the job's variables. It first sets gat_ncpus to the cores that the job is known to have.
 func env(j *batch.Job) string {
-	if j.Spec.Resources.Walltime > 0 {
-		return envText
+	r := j.Spec.Resources
+	cores := r.Cores
+	if strings.Contains(strings.Join(r.Native, " "), "select=") {
+		cores = 0 // that flag replaces ours
 	}
-	return envText + leftText
+
+	text := fmt.Sprintf("gat_ncpus=%d\n", cores) + envText
+	if r.Walltime == 0 {
+		text += leftText
+	}
+	return text
 }
 
 var faults = []batch.Fault{
-	{Match: lazyregexp.New(`(?i)unknown queue|queue is not enabled|access to queue is denied|route rejected|unauthorized request`), Class: gat.Denied, About: batch.Queue},
+	{Match: lazyregexp.New(`(?i)would exceed.* on resource|max_queued_res`), Class: gat.Transient, Hint: batch.HintJobLimit},
+	{Match: lazyregexp.New(`(?i)unknown queue|queue is not enabled|access to queue is denied|rejected by all possible destinations|no default queue|unauthorized request`), Class: gat.Denied, About: batch.Queue},
 	{Match: lazyregexp.New(`(?i)invalid (account|project)|(account|project).*(is not valid|not found|required|denied)`), About: batch.Account},
+	{Match: lazyregexp.New(`(?i)invalid in "select"|duplicated resource within`), Class: gat.Invalid, Hint: "name only further resources of a node", Key: "constraint"},
+	{Match: lazyregexp.New(`(?i)cannot be used with "?select`), Class: gat.Invalid, Hint: "move a node's resources to the keys cores, memory, gpus and constraint", Key: "native"},
 	{Match: lazyregexp.New(`(?i)walltime`), About: batch.Walltime},
 	{Match: lazyregexp.New(`(?i)unknown resource: ngpus`), About: batch.GPUs},
 	{Match: lazyregexp.New(`(?i)unknown resource: `), About: batch.Constraint}, // the colon appears only for resources in "select"
 	{Match: lazyregexp.New(`(?i)illegally formed job identifier`), Class: gat.Invalid},
 	{Match: lazyregexp.New(`(?i)unknown resource|illegal (attribute|option|-)|invalid option|unrecognized option`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)exceeds.*resource limits|violates queue and/or server resource limits`), About: batch.Size},
-	{Match: lazyregexp.New(`(?i)would exceed.* on resource|max_queued_res`), Class: gat.Transient, Hint: batch.HintJobLimit},
 	{Match: lazyregexp.New(`(?i)would exceed|limit on number of jobs|max_queued|maximum number of jobs`), Class: gat.Transient, Hint: batch.HintJobLimit, JobLimit: true},
-	{Match: lazyregexp.New(`(?i)array.*(size|range)|max_array_size`), Class: gat.Invalid, Hint: batch.HintArraySize, JobLimit: true},
-	{Match: lazyregexp.New(`(?i)cannot connect to|pbs_iff|server shutting down|batch protocol error|end of file|no permission\.`), Class: gat.Transient, Hint: batch.HintUnavailable},
-	{Match: lazyregexp.New(`(?i)bad uid`), Class: gat.Denied},
+	{Match: lazyregexp.New(`(?i)array.*(size|range)|max_array_size|non-rerunable array`), Class: gat.Invalid, Hint: batch.HintArraySize, JobLimit: true},
+	{Match: lazyregexp.New(`jobscript_max_size`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share", Key: "shared"},
+	{Match: lazyregexp.New(`(?i)(cannot|couldn't) connect to|no free connections|connection table full|pbs_iff|server shutting down|batch protocol error|end of file|no permission\.`), Class: gat.Transient, Hint: batch.HintUnavailable},
+	{Match: lazyregexp.New(`(?i)bad [ug]id|(invalid|expired) credential`), Class: gat.Denied},
 }

@@ -24,6 +24,35 @@ func TestConformance(t *testing.T) {
 	fake(t).Conformance(t)
 }
 
+// pbsdsh.c exits with 0 whatever happens to its command. It only prints the command's status, or that it could not start it.
+func TestFailureOnOtherNode(t *testing.T) {
+	t.Parallel()
+	for said, want := range map[string]int{
+		"": 5, // the fake runs the command
+		"pbsdsh: task 0x0000000A exit status 265": 137,
+		"error 15010 on spawn":                    117,
+	} {
+		f := fake(t)
+		if said != "" {
+			f.Command(t, "pbsdsh", "echo '"+said+"'")
+		}
+		l := f.Open(t)
+		defer l.Close()
+
+		ids, err := l.Submit(t.Context(), gat.JobSpec{
+			Argv:      []string{"/bin/sh", "-c", `exit $((5 * GAT_NODE))`},
+			Resources: gat.Resources{Shape: gat.Multi, Nodes: 2, Walltime: time.Minute},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		st := batchtest.Await(t, l, ids[0], func(st gat.JobStatus) bool { return st.State.Final() })
+		if st.Exit != want {
+			t.Errorf("pbsdsh printed %q: the job is %v, want exit status %d", said, st, want)
+		}
+	}
+}
+
 // A multi-node job runs its command once on each node. It uses pbsdsh, which has no standard input, if the
 // job has no private data. Otherwise it uses ssh, and does not run at all if ssh is denied.
 func TestMulti(t *testing.T) {
