@@ -28,11 +28,17 @@ func reserveGPUs(_ context.Context, w *workerSettings, l *launch) (func(), error
 
 // exposeGPUs sets the variables that restrict the worker to its own GPUs.
 func exposeGPUs(_ context.Context, w workerSettings, l *launch) (func(), error) {
-	l.spec.Env = gpu.Environ(l.spec.Env, l.x.gpus.all, l.x.gpus.devices(w.gpus), l.plan.Mounts.Anonymous)
+	l.spec.Env = l.assignedGPUs(w).Environ(l.spec.Env)
 	if w.program.PerGPU > 1 { // otherwise TensorFlow and JAX take most of a device's memory at their start
 		l.spec.Env = mergeEnv([]string{"TF_FORCE_GPU_ALLOW_GROWTH=true", "XLA_PYTHON_CLIENT_PREALLOCATE=false"}, l.spec.Env)
 	}
 	return nil, nil
+}
+
+// assignedGPUs returns the devices that the worker has reserved, as its processes name them.
+func (l *launch) assignedGPUs(w workerSettings) gpu.Assignment {
+	allocator := l.x.gpus
+	return gpu.Assign(allocator.all, allocator.devices(w.gpus), l.plan.Mounts.Anonymous)
 }
 
 // wholeGPU is the number of parts into which a device is divided.

@@ -41,7 +41,7 @@ func TestGPUPool(t *testing.T) {
 		t.Errorf("the next worker has %v, %v; want %v", again, err, a)
 	}
 	env := []string{"CUDA_VISIBLE_DEVICES=7"}
-	if d := cmp.Diff(env, gpu.Environ(env, nil, nil, false)); d != "" {
+	if d := cmp.Diff(env, gpu.Assign(nil, nil, false).Environ(env)); d != "" {
 		t.Errorf("without devices (-want +got):\n%s", d)
 	}
 }
@@ -51,6 +51,7 @@ func TestDaemonSeesGPUsOfItsRanks(t *testing.T) {
 	t.Parallel()
 	host := gputest.Host{AMD: []gputest.Card{{Model: "other"}, {Model: "first"}, {Model: "second"}}}
 	l := &launch{}
+	l.x = &Executor{gpus: newGPUAllocator([]gpu.Device{{Name: "amd:0"}, {Name: "amd:1"}})}
 	l.spec.Env = []string{"ROCR_VISIBLE_DEVICES=1", "CUDA_VISIBLE_DEVICES=0"}
 	o := &once{w: &workerSettings{program: &wire.Program{}, gpus: []int{1}, dir: &process.WorkDir{}}, l: l}
 	o.applyPlace(mpi.Place{Workers: 2, GPUs: []gpu.Name{"amd:1", "amd:2"}})

@@ -89,6 +89,7 @@ func (l *launch) describeJobScript(w workerSettings) *batchjob.Allocation {
 		Temp:      w.tempDir,
 		Memory:    p.Memory,
 		GPUs:      len(w.gpus),
+		Assigned:  l.assignedGPUs(w),
 		Walltime:  max(0, p.Walltime-start.From.Used),
 		Resumed:   !start.From.Root.IsZero(),
 		Shielded:  x.Shielded,

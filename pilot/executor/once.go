@@ -95,13 +95,10 @@ func (o *once) meet(ctx context.Context) error {
 		return err
 	}
 
-	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
+	offer := mpi.Offer{GPUs: l.assignedGPUs(*w).Names, CPUs: mpi.AllowedCPUs()}
 	offer.Dir, err = filepath.EvalSymlinks(w.dir.Path())
 	if err != nil {
 		return err
-	}
-	if len(w.gpus) > 0 {
-		offer.GPUs = gpu.Selected(gpu.In(l.spec.Env))
 	}
 	if slices.ContainsFunc(mpi.Hosts(table), func(ranks []int) bool { return ranks[0] == int(key.Rank) }) {
 		offer.MPI = o.findMPI(ctx)
@@ -370,7 +367,7 @@ func (o *once) applyPlace(place mpi.Place) {
 
 	env := []string{"PWD=" + filepath.Join(w.root, filepath.FromSlash(p.Dir))}
 	if len(w.gpus) > 0 {
-		env = append(env, gpu.Select(gpu.In(l.spec.Env), place.GPUs)...)
+		env = append(env, l.assignedGPUs(*w).Select(gpu.In(l.spec.Env), place.GPUs)...)
 	}
 	if place.Beside { // use a private directory, because in /dev/shm the ranks of two Open MPI daemons would use the same files
 		env = append(env, "OMPI_MCA_btl_vader_backing_directory="+o.dir)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 )
 
 // An Allocation is a job script together with the resources of the worker that runs it. The
@@ -29,6 +30,7 @@ type Allocation struct {
 	Temp      string // private temporary directory; Install creates one if unset, because scripts empty it
 	Memory    int64  // bytes; 0 if not requested
 	GPUs      int
+	Assigned  gpu.Assignment // the devices that GPUs counts; only a worker knows them
 
 	Walltime time.Duration // wall time left when the script starts; 0 means no limit
 	Resumed  bool          // the output files contain the output of an earlier attempt

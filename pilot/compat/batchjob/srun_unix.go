@@ -51,6 +51,7 @@ type step struct {
 	// The following fields are not passed on.
 	dir      jobDir
 	plan     *mpi.Plan                                      // nil if the job has one host, and outside worker 0
+	assigned gpu.Assignment                                 // of the worker in which this process runs
 	fileName func(pattern, step string, process int) string // see [Allocation.fileName]
 	allowed  []int                                          // indices of the nodes that the step may use
 }
@@ -166,6 +167,7 @@ func (alloc *Allocation) newStep(options map[string]string) (s *step, err error)
 		Devices:   alloc.devices(),
 		dir:       alloc.dir,
 		plan:      alloc.plan,
+		assigned:  alloc.Assigned,
 		fileName:  alloc.fileName,
 	}
 

@@ -10,8 +10,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/gpu/gputest"
 )
+
+var twoCards = gpu.Assignment{Names: []gpu.Name{"4", "7"}, NVIDIA: true}
 
 func TestSrun(t *testing.T) {
 	t.Parallel()
@@ -37,23 +40,59 @@ func TestSrun(t *testing.T) {
 		"missing program":        {`srun no-such-program; echo $?`, []string{"2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorker(t, batchjob.Allocation{Script: wire.Script{Processes: 2}, GPUs: 2}, "CUDA_VISIBLE_DEVICES=4,7")
+			w := newWorker(t, batchjob.Allocation{Script: wire.Script{Processes: 2}, GPUs: 2, Assigned: twoCards}, twoCards.Environ(nil)...)
 			w.start(test.script).wantEnd(0, test.want...)
 		})
 	}
 }
 
-// HIP numbers the devices that ROCR_VISIBLE_DEVICES has left from 0, so a task needs both variables anew.
-func TestTaskSelectsItsAMDDevice(t *testing.T) {
+// Portable scripts set the variables of both vendors, and those for Ray replace ROCR_VISIBLE_DEVICES. Each task must
+// still get one of the worker's own devices.
+func TestTaskSelectsItsDevice(t *testing.T) {
 	t.Parallel()
-	host := gputest.Host{AMD: []gputest.Card{{Model: "other"}, {Model: "first"}, {Model: "second"}}}
-	w := newWorker(t, batchjob.Allocation{Script: wire.Script{Processes: 2}, GPUs: 2}, "ROCR_VISIBLE_DEVICES=1,2", "CUDA_VISIBLE_DEVICES=0,1")
-	w.start(`srun --gpus-per-task 1 -o env-%t env; echo $SLURM_JOB_GPUS`).wantEnd(0, "1,2")
-	for file, want := range map[string]string{"env-0": "first", "env-1": "second"} {
-		env, err := os.ReadFile(filepath.Join(w.Root, file))
-		if got := host.Sees(strings.Split(string(env), "\n")); err != nil || got != want {
-			t.Errorf("%s: the task sees %q, %v; want %q", file, got, err, want)
-		}
+	cards := []gputest.Card{{Model: "other"}, {Model: "first"}, {Model: "second", Speed: 1}}
+	onNVIDIA := gpu.Assignment{Names: []gpu.Name{"1", "2"}, NVIDIA: true}
+	onAMD := gpu.Assignment{Names: []gpu.Name{"amd:1", "amd:2"}, AMD: true}
+	const tasks = "srun --gpus-per-task 1"
+
+	for name, test := range map[string]struct {
+		assigned gpu.Assignment
+		script   string
+		want     string // for each task
+	}{
+		"NVIDIA":                 {onNVIDIA, tasks, "first|second"},
+		"NVIDIA, list copied":    {onNVIDIA, "ROCR_VISIBLE_DEVICES=$CUDA_VISIBLE_DEVICES " + tasks, "first|second"},
+		"NVIDIA, list removed":   {onNVIDIA, "unset CUDA_VISIBLE_DEVICES CUDA_DEVICE_ORDER; " + tasks, "first|second"},
+		"NVIDIA, narrowed":       {onNVIDIA, "CUDA_VISIBLE_DEVICES=2 srun", "second|second"},
+		"NVIDIA, hidden":         {onNVIDIA, "CUDA_VISIBLE_DEVICES= srun", "|"},
+		"AMD":                    {onAMD, tasks, "first|second"},
+		"AMD, variables of CUDA": {onAMD, "HIP_VISIBLE_DEVICES=0,1 CUDA_DEVICE_ORDER=PCI_BUS_ID " + tasks, "first|second"},
+		"AMD, list removed":      {onAMD, "unset ROCR_VISIBLE_DEVICES; " + tasks, "first|second"},
+		"AMD, list replaced":     {onAMD, "unset ROCR_VISIBLE_DEVICES; HIP_VISIBLE_DEVICES=2 srun", "second|second"},
+		"AMD, narrowed":          {onAMD, "HIP_VISIBLE_DEVICES=1 srun", "second|second"},
+		"AMD, hidden":            {onAMD, "ROCR_VISIBLE_DEVICES= srun", "|"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			host := gputest.Host{NVIDIA: cards}
+			if test.assigned.AMD {
+				host = gputest.Host{AMD: cards}
+			}
+			job := batchjob.Allocation{Script: wire.Script{Processes: 2}, GPUs: 2, Assigned: test.assigned}
+			w := newWorker(t, job, test.assigned.Environ(nil)...)
+			w.start(test.script+" -o env-%t env; echo $SLURM_JOB_GPUS").wantEnd(0, "1,2")
+
+			var seen []string
+			for _, file := range []string{"env-0", "env-1"} {
+				env, err := os.ReadFile(filepath.Join(w.Root, file))
+				if err != nil {
+					t.Fatal(err)
+				}
+				seen = append(seen, host.Sees(strings.Split(string(env), "\n")))
+			}
+			if got := strings.Join(seen, "|"); got != test.want {
+				t.Errorf("the tasks see %q, want %q", got, test.want)
+			}
+		})
 	}
 }
 
@@ -72,7 +111,7 @@ func TestExclusiveStepsWait(t *testing.T) {
 // until the other has opened it.
 func TestExclusiveStepsShare(t *testing.T) {
 	t.Parallel()
-	newWorker(t, batchjob.Allocation{GPUs: 2}, "CUDA_VISIBLE_DEVICES=4,7").start(`
+	newWorker(t, batchjob.Allocation{GPUs: 2, Assigned: twoCards}, twoCards.Environ(nil)...).start(`
 		mkfifo pipe
 		srun --exclusive -n 1 --gpus 1 sh -c 'echo $CUDA_VISIBLE_DEVICES >pipe' &
 		srun --exclusive -n 1 --gpus 1 sh -c 'cat pipe; echo $CUDA_VISIBLE_DEVICES' | sort

@@ -39,7 +39,7 @@ func (s *step) taskArgs(argv []string) []string {
 
 // runTask is the main function of zorilla-task. It runs one process of a step.
 func (alloc *Allocation) runTask(argv []string) (int, error) {
-	s := step{dir: alloc.dir, plan: alloc.plan, fileName: alloc.fileName}
+	s := step{dir: alloc.dir, plan: alloc.plan, assigned: alloc.Assigned, fileName: alloc.fileName}
 	if err := json.Unmarshal([]byte(os.Getenv(stepVariable)), &s); err != nil || len(argv) == 0 {
 		return 1, errors.New("this internal command can be started only by srun")
 	}
@@ -76,15 +76,15 @@ func (s *step) execTask(process int, argv []string) (int, error) {
 	}
 
 	setNonZero("SLURM_CPUS_PER_TASK", s.Cores)
-	setNonZero("SLURM_STEP_GPUS", deviceList(s.Devices))
+	setNonZero("SLURM_STEP_GPUS", gpu.List(s.Devices))
 	setenv("PATH", s.dir.pathWithCommands())
 
 	devices := s.Devices
 	if s.GPUs > 0 {
 		devices = devices[local*s.GPUs:][:s.GPUs]
 	}
-	if len(devices) > 0 && len(gpu.Selected(os.LookupEnv)) > 0 { // the script may have hidden its GPUs
-		for _, kv := range gpu.Select(os.LookupEnv, devices) {
+	if len(devices) > 0 && len(s.assigned.Selected(os.LookupEnv)) > 0 { // the script may have hidden its GPUs
+		for _, kv := range s.assigned.Select(os.LookupEnv, devices) {
 			name, value, _ := strings.Cut(kv, "=")
 			setenv(name, value)
 		}

@@ -174,7 +174,7 @@ func (alloc *Allocation) addSlurm(v variables) {
 	v.setNonZero("SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", alloc.GPUs)
 	v.setNonZero("SLURM_GPUS_PER_TASK", alloc.ProcessGPUs)
 	if alloc.GPUs > 0 {
-		v.set("SLURM_JOB_GPUS", deviceList(alloc.devices()))
+		v.set("SLURM_JOB_GPUS", gpu.List(alloc.devices()))
 	}
 
 	if a := alloc.Array; a.Count > 0 {
@@ -290,16 +290,7 @@ func (alloc *Allocation) devices() []gpu.Name {
 	if alloc.GPUs == 0 {
 		return nil
 	}
-	return gpu.Selected(os.LookupEnv)
-}
-
-// deviceList returns the identifiers of GPUs, separated by commas.
-func deviceList(devices []gpu.Name) string {
-	ids := make([]string, len(devices))
-	for i, d := range devices {
-		ids[i] = d.ID()
-	}
-	return strings.Join(ids, ",")
+	return alloc.Assigned.Selected(os.LookupEnv)
 }
 
 func (alloc *Allocation) queue() string { return cmp.Or(alloc.Queue, alloc.Site) }

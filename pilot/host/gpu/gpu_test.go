@@ -110,7 +110,7 @@ func TestOneIdentity(t *testing.T) {
 			env := strings.Fields(test.env)
 			all := devicesOf(t, test.host, env)
 			sees := func(chosen ...gpu.Device) string {
-				return test.host.Sees(gpu.Environ(slices.Clone(env), all, chosen, false))
+				return test.host.Sees(gpu.Assign(all, chosen, false).Environ(slices.Clone(env)))
 			}
 
 			models, modelsErr := gpu.Models(t.Context(), all)
@@ -164,7 +164,7 @@ func TestNoVariableOfROCmOnNVIDIA(t *testing.T) {
 	env := []string{"CUDA_VISIBLE_DEVICES=1", "ROCR_VISIBLE_DEVICES=1", "HIP_VISIBLE_DEVICES=1", "GPU_DEVICE_ORDINAL=1", "A=b"}
 	all := devicesOf(t, workstation, env)
 	want := []string{"A=b", "CUDA_VISIBLE_DEVICES=1", "CUDA_DEVICE_ORDER=PCI_BUS_ID"}
-	if diff := cmp.Diff(want, gpu.Environ(env, all, all, false)); diff != "" {
+	if diff := cmp.Diff(want, gpu.Assign(all, all, false).Environ(env)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
@@ -173,7 +173,7 @@ func TestNoVariableOfROCmOnNVIDIA(t *testing.T) {
 func TestAlone(t *testing.T) {
 	all := devicesOf(t, workstation, nil)
 	sandbox := gputest.Host{NVIDIA: workstation.NVIDIA[2:]}
-	if got := sandbox.Sees(gpu.Environ(nil, all, all[2:], true)); got != "L4" {
+	if got := sandbox.Sees(gpu.Assign(all, all[2:], true).Environ(nil)); got != "L4" {
 		t.Errorf("the worker sees %q, want L4", got)
 	}
 }
@@ -182,35 +182,26 @@ func TestAlone(t *testing.T) {
 func TestSelect(t *testing.T) {
 	for _, host := range []gputest.Host{workstation, amd, mixed} {
 		all := devicesOf(t, host, nil)
-		environ := func(chosen ...gpu.Device) []string { return gpu.Environ(nil, all, chosen, false) }
-		sees := func(env []string, names ...gpu.Name) string {
-			return host.Sees(slices.Concat(env, gpu.Select(gpu.In(env), names)))
+		assign := func(chosen ...gpu.Device) gpu.Assignment { return gpu.Assign(all, chosen, false) }
+		sees := func(a gpu.Assignment, names ...gpu.Name) string {
+			env := a.Environ(nil)
+			return host.Sees(slices.Concat(env, a.Select(gpu.In(env), names)))
 		}
 
-		whole := environ(all...)
+		whole := assign(all...)
 		var joined []gpu.Name
-		for i, name := range gpu.Selected(gpu.In(whole)) {
-			if got, want := sees(whole, name), host.Sees(environ(all[i])); got != want {
+		for i, name := range whole.Selected(gpu.In(whole.Environ(nil))) {
+			own := assign(all[i])
+			if got, want := sees(whole, name), host.Sees(own.Environ(nil)); got != want {
 				t.Errorf("a step with %s sees %q, want %q", name, got, want)
 			}
-			own := gpu.Selected(gpu.In(environ(all[i])))
-			joined = slices.Concat(joined, own, own)
+			joined = slices.Concat(joined, own.Names, own.Names)
 		}
 		for _, leader := range all {
-			if got, want := sees(environ(leader), joined...), host.Sees(whole); got != want {
+			if got, want := sees(assign(leader), joined...), host.Sees(whole.Environ(nil)); got != want {
 				t.Errorf("a daemon with %q sees %q, want %q", joined, got, want)
 			}
 		}
-	}
-}
-
-// A script may narrow its devices with the variable of HIP before it calls srun.
-func TestSelectAfterScript(t *testing.T) {
-	all := devicesOf(t, amd, nil)
-	env := append(gpu.Environ(nil, all, all[1:], false), "HIP_VISIBLE_DEVICES=1")
-	names := gpu.Selected(gpu.In(env))
-	if got := amd.Sees(append(env, gpu.Select(gpu.In(env), names)...)); got != "MI250" {
-		t.Errorf("the step sees %q, want MI250", got)
 	}
 }
 
@@ -231,7 +222,7 @@ func TestFailingTools(t *testing.T) {
 	}
 
 	all := devicesOf(t, divided, nil)
-	if got := divided.Sees(gpu.Environ(nil, all, all, false)); len(all) != 1 || got != "3g.20gb" {
+	if got := divided.Sees(gpu.Assign(all, all, false).Environ(nil)); len(all) != 1 || got != "3g.20gb" {
 		t.Errorf("with MIG, the %d devices are %q, want only the first instance", len(all), got)
 	}
 }
