@@ -13,18 +13,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func measure() Capacity {
+func measure() Capacity { return measureFrom(os.ReadFile) }
+
+// measureFrom is like measure, but gets the kernel's files from read.
+func measureFrom(read func(string) ([]byte, error)) Capacity {
 	c := Capacity{Cores: runtime.NumCPU()} // reflects the CPU affinity when this process started
 	var set unix.CPUSet
 	if unix.SchedGetaffinity(0, &set) == nil && set.Count() > 0 {
 		c.Cores = set.Count()
 	}
 	c.Machine = c.Cores
-	if b, err := os.ReadFile("/sys/devices/system/cpu/online"); err == nil {
+	if b, err := read("/sys/devices/system/cpu/online"); err == nil {
 		c.Machine = max(c.Machine, countCPUs(string(b)))
 	}
 
-	if b, err := os.ReadFile("/proc/meminfo"); err == nil {
+	if b, err := read("/proc/meminfo"); err == nil {
 		c.Memory = meminfo(b, "MemTotal:")
 		c.MemoryFree = meminfo(b, "MemAvailable:")
 		if c.MemoryFree == 0 { // before Linux 3.14
@@ -32,11 +35,11 @@ func measure() Capacity {
 		}
 	}
 
-	b, err := os.ReadFile("/proc/self/cgroup")
+	b, err := read("/proc/self/cgroup")
 	if err != nil {
 		return c
 	}
-	g := cgroups(os.ReadFile, string(b))
+	g := cgroups(read, string(b))
 	if g.cores > 0 {
 		c.Cores = max(1, min(c.Cores, int(math.Floor(g.cores))))
 	}

@@ -22,6 +22,20 @@ func TestCapacity(t *testing.T) {
 	}
 }
 
+// A pilot must not offer the host's free memory if its own group has less.
+func TestGroupLimitsFreeMemory(t *testing.T) {
+	files := map[string]string{
+		"/proc/meminfo":                 "MemTotal: 64 kB\nMemAvailable: 32 kB\n",
+		"/proc/self/cgroup":             "0::/\n",
+		"/sys/fs/cgroup/memory.max":     "1000\n",
+		"/sys/fs/cgroup/memory.current": "300\n",
+	}
+	c := process.MeasureFrom(func(name string) ([]byte, error) { return []byte(files[name]), nil })
+	if c.Memory != 1000 || c.MemoryFree != 700 {
+		t.Errorf("got %d bytes with %d free, want 1000 with 700 free", c.Memory, c.MemoryFree)
+	}
+}
+
 // The quoted sections are those of Documentation/admin-guide/cgroup-v2.rst in Linux.
 func TestCgroupLimits(t *testing.T) {
 	const unlimited = math.MaxInt64

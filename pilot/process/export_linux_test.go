@@ -36,6 +36,9 @@ func CgroupLimits(files map[string]string, self string) (cores float64, memory, 
 	return l.cores, l.memory, l.free
 }
 
+// MeasureFrom measures the capacity that the given files describe.
+var MeasureFrom = measureFrom
+
 // OnlyWatch disables control groups, so that only polling enforces memory limits.
 func (sup *Supervisor) OnlyWatch() { sup.spawner.(*spawner).groups = &groups{} }
 
