@@ -146,7 +146,7 @@ func TestDevicesOfModel(t *testing.T) {
 	}}
 	host.InstallTools(t)
 	found, err := allocation{}.devices(t.Context(), &boot.Record{GPUs: 1, GPUModel: "a100"}, host.Root(t), gpu.In(nil))
-	if got := host.Sees(gpu.Assign(found, found, false).Environ(nil)); err != nil || got != "A100-40GB" {
+	if got := host.Sees(gpu.Assign(found, found, gpu.PilotDevices).Environ(nil)); err != nil || got != "A100-40GB" {
 		t.Errorf("the pilot's devices are %q, %v; want the first A100", got, err)
 	}
 }

@@ -37,8 +37,17 @@ func exposeGPUs(_ context.Context, w workerSettings, l *launch) (func(), error) 
 
 // assignedGPUs returns the devices that the worker has reserved, as its processes name them.
 func (l *launch) assignedGPUs(w workerSettings) gpu.Assignment {
+	reach := gpu.PilotDevices
+	d, hasEngine := l.driver.(engineDriver)
+	switch {
+	case l.plan.Mounts.Anonymous:
+		reach = gpu.OwnDevices
+	case hasEngine && d.engine.HasDaemon(): // its containers are outside the scheduler's control group
+		reach = gpu.HostDevices
+	}
+
 	allocator := l.x.gpus
-	return gpu.Assign(allocator.all, allocator.devices(w.gpus), l.plan.Mounts.Anonymous)
+	return gpu.Assign(allocator.all, allocator.devices(w.gpus), reach)
 }
 
 // wholeGPU is the number of parts into which a device is divided.

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"runtime"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -9,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/host/gpu"
 	"github.com/zorilla-grid/zorilla/pilot/host/gpu/gputest"
+	"github.com/zorilla-grid/zorilla/pilot/internal/engine"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -41,8 +43,44 @@ func TestGPUPool(t *testing.T) {
 		t.Errorf("the next worker has %v, %v; want %v", again, err, a)
 	}
 	env := []string{"CUDA_VISIBLE_DEVICES=7"}
-	if d := cmp.Diff(env, gpu.Assign(nil, nil, false).Environ(env)); d != "" {
+	if d := cmp.Diff(env, gpu.Assign(nil, nil, gpu.PilotDevices).Environ(env)); d != "" {
 		t.Errorf("without devices (-want +got):\n%s", d)
+	}
+}
+
+// A runtime counts the devices that it can open, and a worker's enclosure may change which those are.
+func TestEnclosureSeesItsGPU(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no device files")
+	}
+	withheld := gputest.Card{Model: "withheld", Minor: 0, Withheld: true}
+	other := gputest.Card{Model: "other", Minor: 1}
+	own := gputest.Card{Model: "own", Minor: 2}
+	all, _ := gpu.Granted(gputest.Host{NVIDIA: []gputest.Card{withheld, other, own}}.Root(t), gpu.In([]string{"GAT_GPUS=0,1"}))
+	withEngine := func(name string) driver {
+		e := new(engine.Engine)
+		e.Name = name
+		return engineDriver{engine: e}
+	}
+
+	for name, test := range map[string]struct {
+		driver    driver
+		anonymous bool
+		opens     []gputest.Card
+	}{
+		"guest":  {nativeDriver{}, true, []gputest.Card{own}},
+		"Podman": {withEngine("podman"), false, []gputest.Card{other, own}},
+		"Docker": {withEngine("docker"), false, []gputest.Card{{Model: "withheld"}, other, own}},
+	} {
+		l := &launch{}
+		l.x = &Executor{gpus: newGPUAllocator(all)}
+		l.driver = test.driver
+		l.plan.Mounts.Anonymous = test.anonymous
+		_, err := exposeGPUs(t.Context(), workerSettings{program: &wire.Program{}, gpus: []int{1}}, l)
+		if got := (gputest.Host{NVIDIA: test.opens}).Sees(l.spec.Env); err != nil || got != "own" {
+			t.Errorf("%s: the worker sees %q, %v; want own", name, got, err)
+		}
 	}
 }
 

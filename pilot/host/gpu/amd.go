@@ -12,26 +12,30 @@ import (
 
 // A node is an AMD GPU in the kernel's topology. Its fields are empty if they are unknown.
 type node struct {
-	guid    string
-	address string // on the PCI bus; the partitions of a card may share it
-	uuid    string
+	guid     string
+	address  string // on the PCI bus; the partitions of a card may share it
+	uuid     string
+	hostName Name // see [Device]
 }
 
 // amdNodes returns the GPUs that this process may open, in ROCm's order. A container sees the whole topology of its
 // host, but has the device files of only its own GPUs.
 func amdNodes(root string) (nodes []node) {
 	topology := filepath.Join(root, "sys/class/kfd/kfd/topology/nodes")
+	hasWithheld := false
 	for _, number := range numbered(topology, "") {
 		dir := filepath.Join(topology, strconv.Itoa(number))
 		id, _ := os.ReadFile(filepath.Join(dir, "gpu_id")) // fails if a control group withholds the device
 		n := node{guid: strings.TrimSpace(string(id))}
-		if n.guid == "" || n.guid == "0" { // processors have the ID 0
+		if n.guid == "0" { // a processor
 			continue
 		}
 
 		properties := readTable(filepath.Join(dir, "properties"), " ")
 		minor, hasFile := properties["drm_render_minor"]
-		if hasFile && !mayOpen(filepath.Join(root, "dev/dri/renderD"+minor)) {
+		lacksFile := hasFile && !mayOpen(filepath.Join(root, "dev/dri/renderD"+minor))
+		if n.guid == "" || lacksFile {
+			hasWithheld = true
 			continue
 		}
 
@@ -39,10 +43,17 @@ func amdNodes(root string) (nodes []node) {
 		if at, err := strconv.Atoi(properties["location_id"]); err == nil {
 			n.address = fmt.Sprintf("%04X:%02X:%02X.%X", domain, at>>8&0xff, at>>3&0x1f, at&7)
 		}
-		if unique, err := strconv.ParseUint(properties["unique_id"], 10, 64); err == nil {
+		unique, _ := strconv.ParseUint(properties["unique_id"], 10, 64) // 0 if the card has none
+		if unique != 0 {
 			n.uuid = fmt.Sprintf("GPU-%016x", unique)
 		}
 		nodes = append(nodes, n)
+	}
+
+	for i, n := range nodes {
+		if hasWithheld && n.uuid != "" {
+			nodes[i].hostName = Name(amdPrefix + n.uuid)
+		}
 	}
 	return nodes
 }

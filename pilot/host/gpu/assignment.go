@@ -13,16 +13,26 @@ type Assignment struct {
 	NVIDIA, AMD bool   // the runtimes that could find a device on the host
 }
 
+// A Reach says which devices a worker can open. Its runtime counts only those.
+type Reach int
+
+const (
+	PilotDevices Reach = iota // the same as the pilot
+	OwnDevices                // only those of its assignment
+	HostDevices               // also those that a control group withholds from the pilot
+)
+
 // Assign returns the assignment of the chosen ones of a pilot's devices.
-//
-// If alone is set, the worker cannot open the files of other devices, so its runtime numbers the chosen ones from 0.
-func Assign(all, chosen []Device, alone bool) Assignment {
+func Assign(all, chosen []Device, reach Reach) Assignment {
 	mixed := len(all) > 0 && all[0].mixed
 	a := Assignment{NVIDIA: mixed || HasNVIDIA(all), AMD: mixed || hasAMD(all)}
 	for i, d := range chosen {
 		name := d.Name
-		if alone {
+		switch {
+		case reach == OwnDevices:
 			name = Name(strconv.Itoa(i))
+		case reach == HostDevices && d.hostName != "":
+			name = d.hostName
 		}
 		a.Names = append(a.Names, name)
 	}

@@ -24,8 +24,9 @@ type Device struct {
 	Name Name
 	File string // the device file that gives access to this GPU alone; empty if there is none
 
-	node  node // the kernel's description of an AMD device
-	mixed bool // the host has GPUs of both vendors
+	hostName Name // the UUID, if it is known and the host has devices that the numbers of this process skip
+	node     node // the kernel's description of an AMD device
+	mixed    bool // the host has GPUs of both vendors
 }
 
 // A Name identifies a device among those of its host. It is the number or UUID in CUDA_VISIBLE_DEVICES for
@@ -60,7 +61,7 @@ func OfHost(ctx context.Context, root string) ([]Device, error) {
 		return nil, err
 	}
 	for i, n := range nodes {
-		devices = append(devices, Device{Name: Name(amdPrefix + strconv.Itoa(i)), node: n})
+		devices = append(devices, Device{Name: Name(amdPrefix + strconv.Itoa(i)), hostName: n.hostName, node: n})
 	}
 
 	for i := range devices {
@@ -96,11 +97,13 @@ func Granted(root string, lookup Lookup) (devices []Device, isListed bool) {
 		for i, c := range cards {
 			if !isAMD && name.matches(i, c.uuid) {
 				d.File = c.file
+				d.hostName = c.hostName
 			}
 		}
 		for i, n := range nodes {
 			if isAMD && name.matches(i, n.uuid) {
 				d.node = n
+				d.hostName = n.hostName
 			}
 		}
 		devices = append(devices, d)

@@ -110,7 +110,7 @@ func TestOneIdentity(t *testing.T) {
 			env := strings.Fields(test.env)
 			all := devicesOf(t, test.host, env)
 			sees := func(chosen ...gpu.Device) string {
-				return test.host.Sees(gpu.Assign(all, chosen, false).Environ(slices.Clone(env)))
+				return test.host.Sees(gpu.Assign(all, chosen, gpu.PilotDevices).Environ(slices.Clone(env)))
 			}
 
 			models, modelsErr := gpu.Models(t.Context(), all)
@@ -159,22 +159,69 @@ func TestOldNameOfInstance(t *testing.T) {
 	}
 }
 
+// A program whose instance nvidia-smi does not show may use any instance of its card.
+func TestProgramOnUnknownInstance(t *testing.T) {
+	host := gputest.Host{NVIDIA: cards{{Model: "A100", Instances: []string{"3g.20gb", "1g.5gb"}, Busy: []string{"A100"}}}}
+	host.InstallTools(t)
+	busy, err := gpu.InUse(t.Context(), devicesOf(t, host, nil), func(int) bool { return false })
+	if err != nil || !slices.Equal(busy, []bool{true, true}) {
+		t.Errorf("got %v and %v, want two instances in use", busy, err)
+	}
+}
+
+// If a control group withholds an AMD device, the files of its node cannot be read: node_show in kfd_topology.c of Linux.
+func TestUnreadableNode(t *testing.T) {
+	root := amd.Root(t)
+	for _, file := range []string{"gpu_id", "properties"} {
+		if err := os.Remove(filepath.Join(root, "sys/class/kfd/kfd/topology/nodes/9", file)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if all, err := gpu.OfHost(t.Context(), root); err != nil || len(all) != 2 {
+		t.Errorf("got %v and %v, want the two other devices", all, err)
+	}
+}
+
 // Some programs, such as verl, refuse to start if a variable of ROCm is set beside that of CUDA.
 func TestNoVariableOfROCmOnNVIDIA(t *testing.T) {
 	env := []string{"CUDA_VISIBLE_DEVICES=1", "ROCR_VISIBLE_DEVICES=1", "HIP_VISIBLE_DEVICES=1", "GPU_DEVICE_ORDINAL=1", "A=b"}
 	all := devicesOf(t, workstation, env)
 	want := []string{"A=b", "CUDA_VISIBLE_DEVICES=1", "CUDA_DEVICE_ORDER=PCI_BUS_ID"}
-	if diff := cmp.Diff(want, gpu.Assign(all, all, false).Environ(env)); diff != "" {
+	if diff := cmp.Diff(want, gpu.Assign(all, all, gpu.PilotDevices).Environ(env)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 
 // A guest's worker has only the file of its own device.
-func TestAlone(t *testing.T) {
+func TestOwnDevices(t *testing.T) {
 	all := devicesOf(t, workstation, nil)
 	sandbox := gputest.Host{NVIDIA: workstation.NVIDIA[2:]}
-	if got := sandbox.Sees(gpu.Assign(all, all[2:], true).Environ(nil)); got != "L4" {
+	if got := sandbox.Sees(gpu.Assign(all, all[2:], gpu.OwnDevices).Environ(nil)); got != "L4" {
 		t.Errorf("the worker sees %q, want L4", got)
+	}
+}
+
+// With ConstrainDevices, Slurm numbers the devices of a job from 0 ("GPU Management" in gres.html). A container of
+// Docker can also open those of other jobs.
+func TestHostDevices(t *testing.T) {
+	constrained := cards{{Model: "other", Bus: 1, Withheld: true}, {Model: "own", Minor: 1, Bus: 2}}
+	open := cards{{Model: "other", Bus: 1}, constrained[1]}
+	for name, test := range map[string]struct{ pilot, container gputest.Host }{
+		"NVIDIA": {gputest.Host{NVIDIA: constrained}, gputest.Host{NVIDIA: open}},
+		"AMD":    {gputest.Host{AMD: constrained}, gputest.Host{AMD: open}},
+	} {
+		for _, env := range [][]string{nil, {"GAT_GPUS=0"}} {
+			all := devicesOf(t, test.pilot, env)
+			if got := test.container.Sees(gpu.Assign(all, all, gpu.HostDevices).Environ(nil)); got != "own" {
+				t.Errorf("%s with %q: the container sees %q, want own", name, env, got)
+			}
+		}
+
+		// Some programs accept only numbers.
+		all := devicesOf(t, test.container, nil)
+		if got := gpu.List(gpu.Assign(all, all, gpu.HostDevices).Names); got != "0,1" {
+			t.Errorf("%s: without withheld devices, got the names %s, want 0,1", name, got)
+		}
 	}
 }
 
@@ -182,7 +229,7 @@ func TestAlone(t *testing.T) {
 func TestSelect(t *testing.T) {
 	for _, host := range []gputest.Host{workstation, amd, mixed} {
 		all := devicesOf(t, host, nil)
-		assign := func(chosen ...gpu.Device) gpu.Assignment { return gpu.Assign(all, chosen, false) }
+		assign := func(chosen ...gpu.Device) gpu.Assignment { return gpu.Assign(all, chosen, gpu.PilotDevices) }
 		sees := func(a gpu.Assignment, names ...gpu.Name) string {
 			env := a.Environ(nil)
 			return host.Sees(slices.Concat(env, a.Select(gpu.In(env), names)))
@@ -222,7 +269,7 @@ func TestFailingTools(t *testing.T) {
 	}
 
 	all := devicesOf(t, divided, nil)
-	if got := divided.Sees(gpu.Assign(all, all, false).Environ(nil)); len(all) != 1 || got != "3g.20gb" {
+	if got := divided.Sees(gpu.Assign(all, all, gpu.PilotDevices).Environ(nil)); len(all) != 1 || got != "3g.20gb" {
 		t.Errorf("with MIG, the %d devices are %q, want only the first instance", len(all), got)
 	}
 }

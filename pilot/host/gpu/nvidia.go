@@ -14,8 +14,9 @@ const nvidiaFile = "/dev/nvidia"
 
 // A card is an NVIDIA GPU as its driver describes it.
 type card struct {
-	file string
-	uuid string // empty if unknown
+	file     string
+	uuid     string // empty if unknown
+	hostName Name   // see [Device]
 }
 
 // nvidiaCards returns the cards that this process may open, in the order of the PCI bus.
@@ -34,8 +35,13 @@ func nvidiaCards(root string) (cards []card) {
 		info := readTable(filepath.Join(dir, address.Name(), "information"), ":")
 		file := nvidiaFile + info["Device Minor"]
 		if i := slices.Index(files, file); i >= 0 {
-			cards = append(cards, card{file, info["GPU UUID"]})
+			cards = append(cards, card{file: file, uuid: info["GPU UUID"]})
 			files = slices.Delete(files, i, i+1)
+		}
+	}
+	if len(cards) < len(addresses) {
+		for i, c := range cards {
+			cards[i].hostName = Name(c.uuid)
 		}
 	}
 	if len(cards) > 0 { // the remaining files belong to no card
@@ -59,7 +65,7 @@ func nvidiaDevices(ctx context.Context, root string, cards []card) (devices []De
 	}
 	if len(instances) == 0 {
 		for i, c := range cards {
-			devices = append(devices, Device{Name: Name(strconv.Itoa(i)), File: c.file})
+			devices = append(devices, Device{Name: Name(strconv.Itoa(i)), File: c.file, hostName: c.hostName})
 		}
 		return devices, nil
 	}
