@@ -15,10 +15,12 @@ var units = map[string]float64{
 	"B":  1,
 	"kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12, "PB": 1e15,
 	"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40, "PiB": 1 << 50,
+	"K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40, "P": 1 << 50,
 }
 
 // Parse reads a size such as "512MiB", "4GB" or "1.5 GB". The units kB, MB, GB, TB and PB are
-// powers of 1000, and KiB, MiB, GiB, TiB and PiB are powers of 1024. A number without a unit is
+// powers of 1000, and KiB, MiB, GiB, TiB and PiB are powers of 1024. So is a single letter of
+// either case, as in "4G", which Slurm, Java and Docker read alike. A number without a unit is
 // an error, because other tools disagree on its meaning.
 func Parse(s string) (int64, error) {
 	t := strings.TrimSpace(s)
@@ -31,6 +33,9 @@ func Parse(s string) (int64, error) {
 	}
 	if unit == "" {
 		return 0, hint.Errorf(fmt.Errorf("%q has no unit", s), "write %sMB or %sGB, or use one of kB, TB, KiB, MiB, GiB, TiB", number, number)
+	}
+	if len(unit) == 1 && unit != "b" { // b may mean bits
+		unit = strings.ToUpper(unit)
 	}
 	factor, ok := units[unit]
 	if !ok {

@@ -10,13 +10,13 @@ import (
 func TestParse(t *testing.T) {
 	for in, want := range map[string]int64{
 		"512MiB": 512 << 20, "4GB": 4e9, "1.5 GB": 15e8, "100B": 100, "2kB": 2000, "2KB": 2000,
-		"1KiB": 1024, "1TiB": 1 << 40, "0B": 0, " 3 PB ": 3e15,
+		"1KiB": 1024, "1TiB": 1 << 40, "0B": 0, " 3 PB ": 3e15, "4G": 4 << 30, "4g": 4 << 30, "500M": 500 << 20, "1.5T": 3 << 39, "2k": 2048,
 	} {
 		if got, err := bytesize.Parse(in); err != nil || got != want {
 			t.Errorf("Parse(%q) = %d, %v; want %d", in, got, err, want)
 		}
 	}
-	for _, in := range []string{"", "4", "4G", "GB", "-4GB", "+4GB", "1e3GB", "NaNGB", "4 G B", "9999999PB", "0x10MB", "1_0MB", "4gb"} {
+	for _, in := range []string{"", "4", "4b", "4Q", "GB", "-4GB", "+4GB", "1e3GB", "NaNGB", "4 G B", "9999999PB", "0x10MB", "1_0MB", "4gb"} {
 		if got, err := bytesize.Parse(in); err == nil {
 			t.Errorf("Parse(%q) = %d, want an error", in, got)
 		}
