@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
+
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 )
 
 // HasModes reports whether the files of this system have Unix permissions. Windows has only a read-only attribute.
@@ -41,6 +43,6 @@ func startsAsProgram(file string) bool {
 	defer f.Close()
 
 	head, _ := io.ReadAll(io.LimitReader(f, 8))
-	isScript := bytes.HasPrefix(bytes.TrimPrefix(head, []byte("\uFEFF")), []byte("#!"))
+	isScript := bytes.HasPrefix(textfile.Decode(head), []byte("#!"))
 	return isScript || bytes.HasPrefix(head, []byte("\x7fELF"))
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -18,7 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
@@ -161,11 +160,11 @@ func readFile(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err == nil && int64(len(data)) > limit {
-		err = fmt.Errorf("%s is larger than %d bytes", name, limit)
+	text, err := textfile.Read(f, limit)
+	if _, isTooLarge := errors.AsType[*textfile.SizeError](err); isTooLarge {
+		err = fmt.Errorf("%s: %w", name, err)
 	}
-	return bom.UTF8(data), err
+	return text, err
 }
 
 // keysOf returns the known keys and authorities of h.

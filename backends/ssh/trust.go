@@ -15,8 +15,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 )
 
 // A verifier decides whether to trust the host key that one server presents. A changed or revoked key is
@@ -167,8 +167,9 @@ func (v *verifier) save(key gossh.PublicKey) error {
 	defer cancel()
 	filelock.WaitSystem(ctx, f, filelock.Exclusive) //nolint:errcheck // see above
 
+	// A line of UTF-8 would make a file in UTF-16 unreadable. Its byte order mark has two bytes, which decode to nothing.
 	head := make([]byte, 2)
-	if n, _ := f.ReadAt(head, 0); bom.IsUTF16(head[:n]) { // a line of UTF-8 would make the whole file unreadable
+	if n, _ := f.ReadAt(head, 0); n == len(head) && len(textfile.Decode(head)) == 0 {
 		return fmt.Errorf("%s must first be converted from UTF-16 to UTF-8", file)
 	}
 

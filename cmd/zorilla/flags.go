@@ -50,6 +50,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindList(&s.Grid, &cli.StringSliceFlag{Name: "grid", Category: groupSweep, Usage: "one task for each value in `NAME=A,B`; repeat for a grid"}),
 		bindIntOrNone(&s.Jobs, sweepLimit(s, "-j %d: the value must be at least 1"), &cli.IntFlag{Name: "jobs", Aliases: []string{"j"}, Category: groupSweep, Usage: "run at most `N` tasks at once"}),
 		bindInt(&s.MaxFails, sweepLimit(s, "--max-fails %d: the value must be at least 1"), &cli.IntFlag{Name: "max-fails", Category: groupSweep, Usage: "stop starting tasks after `N` have failed"}),
+		bindBool(&s.AsData, &cli.BoolFlag{Name: "as-data", Category: groupSweep, Usage: "accept doubtful rows and cells, such as #x or 0,5"}),
 		bindBool(&s.PackLogs, &cli.BoolFlag{Name: "pack-logs", Category: groupSweep, Usage: "store the tasks' stdout and stderr in one file"}),
 
 		bindInt(&s.Workers, workload.CheckWorkers, &cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Category: groupParallel, Usage: "start `N` workers at the same time"}),

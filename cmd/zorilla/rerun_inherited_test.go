@@ -32,7 +32,7 @@ func TestArgumentsInvertEveryFlag(t *testing.T) {
 	}
 	want := strings.Fields(`--site a --site b --sites s.toml --set a.queue=long --session s --new --max-cost 0.125 --lease 1d2h
 		--upload-limit 5MB/s --listen h:1 --pilot p --array 1-3 --each *.csv --table t.csv --grid x=1,2 --jobs 2 --max-fails 3
-		--pack-logs --workers 4 --min 2 --once --network job --share 80 --share 81 --gang-wait 1.5s --on-failure cancel --cores 2
+		--as-data --pack-logs --workers 4 --min 2 --once --network job --share 80 --share 81 --gang-wait 1.5s --on-failure cancel --cores 2
 		--memory 512MiB..4GB --gpus a100:0.25 --disk 1500MB --walltime 1h30m --retries 0 --dir d --input data:copy:ro
 		--input a:/data --input https://example.org/f#sha256=` + strings.Repeat("0", 64) + `:g --stdin in --return *.out --out res
 		--live *.log --checkpoint *.ckpt --env A=1 --packages none --with r-base --build --runtime jvm --jvm-opt -Xss1m --sandbox

@@ -27,9 +27,8 @@ const runHelp = `Examples:
    zorilla run --site lab --array 1-300 python3 sim.py --seed {}
    zorilla run --gpus 1 train.slurm              # a job script, on any site
 
-Exit status: 0, or the program's own; 2 for a mistake in the command; 3 if sites
-failed or results are missing; 4 for a limit or cancelled tasks; 130 if interrupted.
-For details, see "zorilla help" and "zorilla help TOPIC".`
+Exit status: the program's; 2 for a mistake; 3 for failed sites or lost results;
+4 for a limit or cancelled tasks; 130 if interrupted. See "zorilla help TOPIC".`
 
 func runCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request

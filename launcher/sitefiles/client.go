@@ -265,9 +265,9 @@ func (c Client) CheckLink(p sites.Path) error {
 	return err
 }
 
-// Read returns the content of a regular file.
-func (c Client) Read(p sites.Path) ([]byte, error) {
-	data, _, err := c.output(Query{Site: p.Site, Op: opRead, Args: []string{p.Path}})
+// Read returns the content of a regular file, up to the given number of lines.
+func (c Client) Read(p sites.Path, maxLines int) ([]byte, error) {
+	data, _, err := c.output(Query{Site: p.Site, Op: opRead, Args: []string{p.Path, strconv.Itoa(maxLines)}})
 	return data, err
 }
 

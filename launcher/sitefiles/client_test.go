@@ -125,11 +125,17 @@ func TestContents(t *testing.T) {
 
 func TestRead(t *testing.T) {
 	c, dir := setUp(t)
-	if data, err := c.Read(at(dir + "/c.txt")); err != nil || string(data) != "c.txt" {
+	if err := os.WriteFile(dir+"/lines", []byte("1\n2\n3\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if data, err := c.Read(at(dir+"/lines"), 2); err != nil || string(data) != "1\n2\n" {
+		t.Errorf("got %q and %v, want two lines", data, err)
+	}
+	if data, err := c.Read(at(dir+"/c.txt"), 1); err != nil || string(data) != "c.txt" {
 		t.Errorf("got %q, %v", data, err)
 	}
 	for _, path := range []string{dir, dir + "/missing", "/dev/zero"} {
-		if _, err := c.Read(at(path)); err == nil {
+		if _, err := c.Read(at(path), 1); err == nil {
 			t.Errorf("Read(%q) succeeded", path)
 		}
 	}

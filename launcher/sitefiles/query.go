@@ -110,9 +110,10 @@ echo "the symbolic link leads out of its directory" >&2
 exit 1
 `
 
+// readScript prints the first $2 lines of the file $1.
 const readScript = `# read a file
 [ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit 1; }
-exec cat "$1"
+exec head -n "$2" "$1"
 `
 
 // writableScript fails unless the directory $1 can be written or created. It prints the state of the directory.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -88,7 +87,6 @@ func (e *Entry) readOthers() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	data = bom.UTF8(data)
 	var tree map[string]any
 	_ = toml.Unmarshal(data, &tree) // Parse reports syntax errors later
 	if tables, _ := tree["site"].(map[string]any); tables[e.Name] != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/url"
 	"os"
@@ -12,12 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -75,7 +73,7 @@ func Read(path string, rules Rules) (*File, error) {
 	return Parse(path, data, rules)
 }
 
-// readFile returns the content of a sites file, or a [*FileError].
+// readFile returns the text of a sites file, or a [*FileError].
 func readFile(path string) ([]byte, error) {
 	fileError := func(text string) error { return &FileError{File: path, Text: text} }
 	f, err := os.Open(path)
@@ -91,12 +89,9 @@ func readFile(path string) ([]byte, error) {
 		return nil, fileError(hint.Add("is a directory, not a sites file", "name a file, such as "+filepath.Join(path, "sites.toml")))
 	}
 
-	data, err := io.ReadAll(io.LimitReader(f, MaxSitesFile+1))
+	data, err := textfile.Read(f, MaxSitesFile)
 	if err != nil {
 		return nil, fileError(cmp.Or(errors.Unwrap(err), err).Error())
-	}
-	if len(data) > MaxSitesFile {
-		return nil, fileError(fmt.Sprintf("is larger than %d bytes", MaxSitesFile))
 	}
 	return data, nil
 }
@@ -128,10 +123,10 @@ type Rules struct {
 
 // Parse is like [Read], but takes the content of the file. The name is used in errors.
 func Parse(name string, data []byte, rules Rules) (*File, error) {
-	data = bom.UTF8(data)
-	var tree map[string]any
-	if err := toml.Unmarshal(data, &tree); err != nil {
-		return nil, syntaxError(name, err)
+	data = textfile.Decode(data)
+	tree, err := parseTOML(name, data)
+	if err != nil {
+		return nil, err
 	}
 	r := &sitesReader{file: name, lines: linesOf(data), rules: rules}
 	return r.read(tree)
@@ -171,11 +166,15 @@ func linesOf(data []byte) map[string]int {
 	return lines
 }
 
+// maxKeyParts is the number of parts of a dotted key whose lines are recorded. No valid key has as many, and the memory
+// for a key grows with the square of that number.
+const maxKeyParts = 16
+
 // noteKey records the line of each part of a dotted key in the table with path at. It returns the key's
 // full path.
 func noteKey(p *unstable.Parser, lines map[string]int, at []string, e *unstable.Node) []string {
 	path := slices.Clone(at)
-	for it := e.Key(); it.Next(); {
+	for it := e.Key(); it.Next() && len(path) < maxKeyParts; {
 		n := it.Node()
 		path = append(path, string(n.Data))
 		if k := keyPath(path...); lines[k] == 0 {
@@ -358,22 +357,4 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	}
 	slices.SortStableFunc(sites, func(a, b *Site) int { return cmp.Compare(a.Line, b.Line) })
 	return &File{List: sites, Dialects: dialects}, nil
-}
-
-// syntaxError converts an error of the TOML library in the file with the given name.
-func syntaxError(name string, err error) error {
-	e := &FileError{File: name, Text: tomlProblem(err)}
-	if d, ok := errors.AsType[*toml.DecodeError](err); ok {
-		e.Line, e.Col = d.Position()
-	}
-	return e
-}
-
-// tomlProblem describes an error of the TOML library, which has no type for a duplicate key.
-func tomlProblem(err error) string {
-	text := strings.TrimPrefix(err.Error(), "toml: ")
-	if strings.Contains(text, "already exists") || strings.Contains(text, "already defined") {
-		return hint.Add(text, "give each site a unique name, and set each key only once")
-	}
-	return "invalid TOML: " + text
 }

@@ -9,10 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
@@ -38,11 +36,10 @@ func Remove(ctx context.Context, path, name string) (r Removal, err error) {
 	if err != nil {
 		return r, err
 	}
-	data = bom.UTF8(data)
 
-	names, err := namesIn(data)
+	names, err := namesIn(path, data)
 	if err != nil {
-		return r, syntaxError(path, err)
+		return r, err
 	}
 	if !slices.Contains(names, name) {
 		text := fmt.Sprintf("no site %q", name)
@@ -54,7 +51,7 @@ func Remove(ctx context.Context, path, name string) (r Removal, err error) {
 
 	text := withoutSite(data, name)
 	r.Sites = len(names) - 1
-	if left, err := namesIn([]byte(text)); err != nil || len(left) != r.Sites {
+	if left, err := namesIn(path, []byte(text)); err != nil || len(left) != r.Sites {
 		return r, &FileError{File: path, Site: name, Text: hint.Add("the entry is a part of an inline table", "remove it with an editor")}
 	}
 
@@ -65,9 +62,8 @@ func Remove(ctx context.Context, path, name string) (r Removal, err error) {
 }
 
 // namesIn returns the sorted names of the sites in the text of a sites file.
-func namesIn(data []byte) ([]string, error) {
-	var tree map[string]any
-	err := toml.Unmarshal(data, &tree)
+func namesIn(path string, data []byte) ([]string, error) {
+	tree, err := parseTOML(path, data)
 	tables, _ := tree["site"].(map[string]any)
 	return slices.Sorted(maps.Keys(tables)), err
 }

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path"
@@ -118,7 +119,10 @@ func (d Data) read(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := d.Files.Read(at)
+	data, err := d.Files.Read(at, tasks.MaxFileLines+1)
+	if err == nil { // a file that was cut off has too many lines
+		data, err = tasks.ReadFile(bytes.NewReader(data))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}

@@ -43,6 +43,7 @@ func (r Request) Distrust(dir, out string) Request {
 			Jobs:       old.Jobs,
 			MaxFails:   old.MaxFails,
 			PackLogs:   old.PackLogs,
+			AsData:     old.AsData,
 			Retries:    old.Retries,
 			Name:       old.Name,
 		},

@@ -16,7 +16,7 @@ func TestDistrustCoversEachField(t *testing.T) {
 	taken := []string{
 		"Command", "Runtime", "Cores", "GPUs", "PerGPU", "GPUModel", "Memory", "Disk", "Walltime", "JVM", "MaxMemory", "Live",
 		"Checkpoint", "Sandbox", "Entrypoint", "OnFailure", "GangWait", "Network", "Workers", "Min", "Once", "Array", "Each",
-		"Table", "Grid", "Jobs", "MaxFails", "PackLogs", "Retries", "Name", "UnsavedStdin", "Pool", "Foreign",
+		"Table", "Grid", "Jobs", "MaxFails", "PackLogs", "AsData", "Retries", "Name", "UnsavedStdin", "Pool", "Foreign",
 	}
 	named := map[string]string{
 		"Env": "env", "Outputs": "return", "AllowNetwork": "allow-network", "AllowShell": "allow-shell", "Binds": "bind",

@@ -121,6 +121,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "RerunFlags": // only the command reads them; see rerun_inherited.txt
 			continue
+		case "AsData": // it only prevents an error; see table_forms.txt
+			continue
 		case "ScriptImage": // see TestScriptImageIsNotTheUsers
 			continue
 		case "WorkerOptions":

@@ -60,6 +60,9 @@ type Spec struct {
 	// PackLogs stores the short stdout and stderr of all tasks in one file, which "zorilla logs" reads. Only tasks
 	// with other files then get a directory. A rerun always has the value of the sweep's first run.
 	PackLogs bool `json:"pack_logs,omitempty"`
+	// AsData accepts the doubtful lines and cells of a list or sheet, such as a line that starts with "#x" or the cell
+	// "0,5", and passes them to tasks as they are.
+	AsData bool `json:"as_data,omitempty"`
 
 	// Retries is how often a program that failed is started again. Zero means what the job script
 	// asks for. [None] means never.

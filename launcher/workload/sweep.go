@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -46,6 +47,8 @@ func (r *resolver) readSweep() error {
 		return hint.Errorf(errors.New("--jobs applies only to a sweep"), advice)
 	case !wanted.Any() && spec.PackLogs:
 		return hint.Errorf(errors.New("--pack-logs applies only to a sweep"), advice)
+	case !wanted.Any() && spec.AsData:
+		return hint.Errorf(errors.New("--as-data applies only to a sweep"), advice)
 	case !wanted.Any() && spec.MaxFails != 0:
 		return hint.Errorf(errors.New("--max-fails applies only to a sweep"), advice)
 	case !wanted.Any():
@@ -84,7 +87,11 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 		return lists[name], err
 	}
 
-	sweep, err := tasks.Parse(wanted, tasks.Files{Read: read, Glob: glob})
+	reading := r.spec.reading()
+	reading.Note = func(text string) { r.job.Remarks = append(r.job.Remarks, text) }
+	reading.Warn = func(text string) { r.job.Warnings = append(r.job.Warnings, text) }
+
+	sweep, err := tasks.Parse(wanted, tasks.Files{Read: read, Glob: glob, Reading: reading})
 	if err != nil && len(wanted.Grid) == 0 {
 		return nil, r.atArrayDirective(err)
 	}
@@ -96,6 +103,16 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 	r.job.Lists = lists
 	r.named = sweep
 	return sweep, nil
+}
+
+// reading returns the rules for the lists and the sheet of a sweep.
+func (s *FullSpec) reading() tasks.Reading {
+	name, _, isCommand := command.LinePlaceholder(s.sweepCommand())
+	reading := tasks.Reading{Command: s.Command, EachIsCommand: isCommand && name == "", AsData: s.AsData}
+	if s.Earlier != nil {
+		reading.Earlier = s.Earlier.Sweep
+	}
+	return reading
 }
 
 // atArrayDirective adds the position of the job script's array directive to err, if the sweep uses that directive.

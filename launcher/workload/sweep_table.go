@@ -80,7 +80,7 @@ func (r *resolver) missedFile() string {
 			problem := fmt.Sprintf("--table: the cell %q of column %s names no file", cell, p.Name)
 			switch beside := filepath.Join(dir, cell); {
 			case exists(j.Path(trimmed)):
-				return hint.Add(problem+", because spaces are part of a cell", "remove the spaces around it")
+				return hint.Add(problem+", because it has spaces around it", "remove those spaces")
 			case !format.IsAbs(cell) && exists(j.Path(beside)):
 				return hint.Add(fmt.Sprintf("%s in the current directory, but %s exists", problem, format.Shown(beside)),
 					fmt.Sprintf("run the command in %s, or write %s in the command", usershell.Quote(dir), usershell.Quote(filepath.ToSlash(dir)+"/{"+p.Name+"}")))

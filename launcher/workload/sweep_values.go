@@ -12,6 +12,7 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -30,9 +31,6 @@ type valueReader struct {
 }
 
 func (v valueReader) path(name string) string { return format.PathIn(v.dir, name) }
-
-// maxListSize is the largest list of values, in bytes.
-const maxListSize = 256 << 20
 
 // readList reads a list of values from a file, or from standard input if the name is "-".
 func (v valueReader) readList(name string) ([]byte, error) {
@@ -63,20 +61,25 @@ func (v valueReader) readLocalList(name string) ([]byte, error) {
 			return nil, err
 		}
 		defer f.Close()
+		if info, err := f.Stat(); err == nil && info.Size() > tasks.MaxFileSize {
+			return nil, fmt.Errorf("%s: %w", name, &textfile.SizeError{Limit: tasks.MaxFileSize})
+		}
 		from = f
 	}
 	if from == nil {
 		return nil, errors.New("standard input is not available")
 	}
 
-	data, err := io.ReadAll(io.LimitReader(from, maxListSize+1))
-	if err == nil && len(data) > maxListSize {
-		err = fmt.Errorf("the list %s is larger than %d MiB", name, maxListSize>>20)
+	data, err := tasks.ReadFile(from)
+	switch {
+	case err != nil && name == "-":
+		return nil, fmt.Errorf("standard input: %w", err)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", name, err)
+	case name == "-":
+		return data, nil
 	}
-	if err == nil && name != "-" {
-		err = v.boundary.CheckLink(v.path(name))
-	}
-	return data, err
+	return data, v.boundary.CheckLink(v.path(name))
 }
 
 // glob finds files as a shell does: sorted, and without hidden files. Only a pattern at a site gives results of the form
@@ -119,7 +122,8 @@ func (v valueReader) isStray(pattern, match string) bool {
 }
 
 func (v valueReader) globLocal(pattern string) ([]string, error) {
-	if v.dir == "" || filepath.IsAbs(pattern) {
+	needsNoDir := v.dir == "" || filepath.IsAbs(pattern)
+	if needsNoDir && !strings.Contains(pattern, "**") {
 		found, err := doublestar.FilepathGlob(pattern, doublestar.WithNoHidden())
 		slices.Sort(found)
 		return found, err
@@ -127,7 +131,7 @@ func (v valueReader) globLocal(pattern string) ([]string, error) {
 
 	// The name of Dir may contain wildcards, so it must not become part of the pattern.
 	base, rest := doublestar.SplitPattern(filepath.ToSlash(filepath.Clean(pattern)))
-	found, err := doublestar.Glob(os.DirFS(v.path(base)), rest, doublestar.WithNoHidden())
+	found, err := project.Glob(v.path(base), rest)
 	for i, name := range found {
 		found[i] = filepath.Join(base, name)
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -23,6 +24,9 @@ func (r *resolver) findWithdrawn(named *tasks.Sweep) error {
 		return nil
 	}
 
+	reading := r.spec.reading()
+	reading.AsData = true // that run has accepted its sheet
+
 	lists := make(map[string][]byte) // includes other sheets, because a later run may return to one
 	wasInSheet := make([]bool, j.Sweep.Count())
 	for name, data := range earlier.Lists {
@@ -31,13 +35,17 @@ func (r *resolver) findWithdrawn(named *tasks.Sweep) error {
 			continue
 		}
 
-		before, err := tasks.Parse(tasks.Flags{Table: name}, tasks.Files{Read: func(string) ([]byte, error) { return data, nil }})
+		before, err := tasks.Parse(tasks.Flags{Table: name}, tasks.Files{Read: func(string) ([]byte, error) { return data, nil }, Reading: reading})
 		if err != nil {
 			return fmt.Errorf("the sheet of run %s: %w", earlier.Run, err)
 		}
 		before.DropNewColumns(j.Sweep, nil)
 		r.windows.values(before, r.commandList(before))
 		r.windows.keepValues(before, j.Sweep)
+		if slices.Contains(before.InSheet(earlier.Sweep, filepath.ToSlash), false) {
+			err := fmt.Errorf("the tasks of run %s do not match the rows that %s had then, because that run has read its quotes or line ends differently", earlier.Run, name)
+			return hint.Errorf(err, "start another sweep with zorilla run, or add --same to run the unfinished tasks of run %s as they are", earlier.Run)
+		}
 		wasInSheet = j.Sweep.InSheet(before, filepath.ToSlash)
 	}
 	maps.Copy(lists, j.Lists)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/kevinburke/ssh_config"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 )
 
 // The ssh_config keywords that are read when ssh -G is not available. Those in multiple may occur several
@@ -120,7 +120,7 @@ func readFile(name string) ([]byte, error) {
 	if len(data) > maxOutput {
 		return nil, fmt.Errorf("the file is larger than %d bytes", maxOutput)
 	}
-	return bom.UTF8(data), nil
+	return textfile.Decode(data), nil
 }
 
 // decode reads a configuration file.

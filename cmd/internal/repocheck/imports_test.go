@@ -35,7 +35,9 @@ type rule struct {
 }
 
 var rules = []rule{
-	{packages: "gat/... pilot/jel", only: "gat/...", never: ".",
+	{packages: "gat/... pilot/jel", except: "gat/x/textfile", only: "gat/...", never: ".",
+		reason: "it needs only the standard library"},
+	{packages: "gat/... pilot/jel", never: "gat/x/textfile",
 		reason: "it needs only the standard library"},
 	{packages: "backends/...", only: "gat/... backends/...",
 		reason: "a backend knows only the site API"},
@@ -64,8 +66,8 @@ var rules = []rule{
 }
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
-// They need only the standard library.
-const anywhere = "gat/x/backoff gat/x/bom gat/x/bytesize gat/x/errno gat/x/filelock gat/x/hint gat/x/jobobject gat/x/lazyregexp gat/x/mono gat/x/pace gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/timing gat/x/usershell"
+// They need only the standard library, except that gat/x/textfile uses golang.org/x/text.
+const anywhere = "gat/x/backoff gat/x/bytesize gat/x/errno gat/x/filelock gat/x/hint gat/x/jobobject gat/x/lazyregexp gat/x/mono gat/x/pace gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/textfile gat/x/timing gat/x/usershell"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `

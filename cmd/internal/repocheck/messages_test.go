@@ -29,7 +29,7 @@ var foreignText = []string{
 	"backends/ssh.noAuthority",                     // x/crypto/ssh
 	"cmd/zorilla/internal/help.FlagMistake",        // the flag parser
 	"gat/x/hint.Of",                                // fmt.Errorf does not expose the context that it adds to its cause
-	"launcher/sites.tomlProblem",                   // the TOML parser
+	"launcher/sites.parseTOML",                     // the TOML parser
 	"launcher/software/internal/python.runCompile", // uv
 }
 

@@ -8,18 +8,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // maxScript is the size in bytes of the largest script that is inspected and corrected.
 const maxScript = 16 << 20
 
-// FixEncoding returns the text of a script as UTF-8, without a byte order mark, and with Windows line endings
-// converted to Unix ones. Unix treats a carriage return as part of the line, and so as part of the interpreter's name or
+// FixEncoding returns the text of a script as UTF-8, without a byte order mark, and with Unix line
+// endings. Unix treats a carriage return as part of the line, and so as part of the interpreter's name or
 // of an argument.
 func FixEncoding(data []byte) []byte {
-	return bytes.ReplaceAll(bom.UTF8(data), []byte("\r\n"), []byte("\n"))
+	return textfile.UnixLines(textfile.Decode(data))
 }
 
 // Scripts tells the scripts of a command from its data. Workers get scripts as [FixEncoding] returns them, and data
@@ -59,7 +59,7 @@ func (s *Scripts) Correct(file string, mode fs.FileMode) ([]byte, Correction) {
 		return nil, Unchanged
 	case !isRun && slices.ContainsFunc(s.Arguments, func(named string) bool { return disk.IsInside(named, file) }):
 		return nil, Doubtful
-	case bytes.Equal(bom.UTF8(data), data):
+	case bytes.Equal(textfile.Decode(data), data):
 		return text, LineEndings
 	}
 	return text, ByteOrderMark
@@ -69,12 +69,12 @@ func isShellFile(file string) bool {
 	return slices.Contains(shells, interpreterByExtension[filepath.Ext(file)])
 }
 
-// startsAsWindowsScript reports whether a file is a script whose first line has a Windows line ending.
+// startsAsWindowsScript reports whether a file is a script whose first line ends with a carriage return.
 func startsAsWindowsScript(file string) bool {
 	head, _ := readHead(file) // sending the file reports the error
 	first, _, _ := bytes.Cut(head, []byte("\n"))
 	isScript := bytes.HasPrefix(first, []byte("#!")) || isShellFile(file)
-	return isScript && bytes.HasSuffix(first, []byte("\r"))
+	return isScript && bytes.Contains(first, []byte("\r"))
 }
 
 // readScript returns the content of a file, or nil if it cannot be read or cannot be a script.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/textfile/textfiletest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
@@ -72,6 +73,26 @@ func TestScripts(t *testing.T) {
 		}
 		if strings.Join(got, " ") != tt.want {
 			t.Errorf("%q: got %q, want %q", tt.words, got, tt.want)
+		}
+	}
+}
+
+func TestAlteredScript(t *testing.T) {
+	t.Parallel()
+	const text = "#!/bin/sh\n#SBATCH -c 2\necho é\n"
+	dir := t.TempDir()
+	file := filepath.Join(dir, "job")
+	for seed := range textfiletest.Seeds {
+		data := textfiletest.Alter(seed, text, textfiletest.LineEnds()...)
+		if err := os.WriteFile(file, data, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		isLineFeed := func(r rune) bool { return r == '\n' }
+		if got := command.ScriptText(file); !slices.Equal(strings.FieldsFunc(got, isLineFeed), strings.FieldsFunc(text, isLineFeed)) {
+			t.Errorf("%q: got the text %q", data, got)
+		}
+		if c, err := command.Read(dir, []string{"./job"}); err != nil || c.App != "sh" || !slices.Equal(c.Args, []string{"./job"}) {
+			t.Errorf("%q: got %+v and %v, want a shell and the script", data, c, err)
 		}
 	}
 }

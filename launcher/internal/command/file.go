@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -25,7 +25,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 
 	if first, ok := bytes.CutPrefix(head, []byte("#!")); ok {
 		c.Script = c.App
-		line, _, _ := bytes.Cut(first, []byte("\n"))
+		line, _, _ := bytes.Cut(textfile.UnixLines(first), []byte("\n"))
 		data := readScript(c.path(c.App))
 		runsAsItIs := staging.ModeOf(c.path(c.App), info)&0o111 != 0 && bytes.Equal(data, FixEncoding(data))
 		if runsAsItIs && !usesSiteInterpreter(string(line)) {
@@ -142,5 +142,5 @@ func readHead(path string) ([]byte, error) {
 	defer f.Close()
 	head := make([]byte, 512)
 	n, _ := f.Read(head)
-	return bom.UTF8(head[:n]), nil
+	return textfile.Decode(head[:n]), nil
 }

@@ -21,8 +21,8 @@ import (
 
 	"github.com/zeebo/blake3"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -216,7 +216,7 @@ func readOld(out, name string) ([]byte, error) {
 
 // parse reads tasks.csv. A spreadsheet program may have changed its encoding, its delimiter and its columns.
 func (t *table) parse(raw []byte) error {
-	text := bom.UTF8(raw)
+	text := textfile.Decode(raw)
 	var r *csv.Reader
 	for _, delimiter := range ",;\t" {
 		r = csv.NewReader(bytes.NewReader(text))

@@ -66,7 +66,7 @@ func Read(text string, flags Flags) []*Script {
 func readLines(text string, flags Flags, readers ...*reader) []*reader {
 	number := 0
 	commands := false
-	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+	for line := range strings.Lines(text) {
 		number++
 		trimmed := strings.TrimSpace(line)
 		if !strings.HasPrefix(trimmed, "#") {

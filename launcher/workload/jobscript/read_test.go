@@ -23,7 +23,7 @@ func TestResourceRequests(t *testing.T) {
 	for _, text := range []string{
 		"#SBATCH --mem=4000 --time=90",
 		"#SBATCH --time=UNLIMITED",
-		"\ufeff#!/bin/sh\r\n\r\n#SBATCH -c2 # two\r\n",
+		"#!/bin/sh\r\n\r\n#SBATCH -c2 # two\r\n",
 		"#SBATCH -c 2\n#SBATCH -c 3\ntrue\n#SBATCH -c 4",
 		"#SBATCH -n 4 -c 2 --mem-per-cpu=1g",
 		"#SBATCH -N 1-4 --tasks-per-node 2 --gpus-per-task=1",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile/textfiletest"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -196,5 +197,19 @@ func TestVariables(t *testing.T) {
 	got := p.Contents.Sources.Variables([]string{"EDITOR", "LR", "N", "PAGER", "PYTHONHASHSEED", "STEP", "STEPS"})
 	if want := []string{"LR", "N", "PYTHONHASHSEED", "STEPS"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAlteredIgnoreFile(t *testing.T) {
+	top := tree(t, "p", "p/a.csv", "p/b.csv", "p/é", "p/z")
+	for seed := range textfiletest.Seeds {
+		data := textfiletest.Alter(seed, "*.csv\n# data\n!b.csv \né\n", textfiletest.LineEnds()...)
+		if err := os.WriteFile(".zorillaignore", data, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		p, _ := begin(t, project.Options{ReadsDir: true}, "")
+		if got, want := sent(t, top, p), "b.csv z"; got != want {
+			t.Errorf("%q: got %q, want %q", data, got, want)
+		}
 	}
 }

@@ -62,8 +62,7 @@ func (a *Args) pattern(word, file string, portable bool) (to string, ok bool) {
 // matches returns the paths below dir that match a pattern. It omits private files, because the pattern
 // may really be a regular expression, such as ".*".
 func matches(dir, pattern string) []string {
-	found, _ := doublestar.Glob(os.DirFS(dir), pattern, doublestar.WithNoHidden())
-	slices.Sort(found)
+	found, _ := Glob(dir, pattern)
 	return slices.DeleteFunc(found, func(name string) bool {
 		for at := name; at != ""; at = parent(at) {
 			file := filepath.Join(dir, filepath.FromSlash(at))

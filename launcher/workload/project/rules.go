@@ -10,7 +10,7 @@ import (
 
 	"github.com/git-pkgs/gitignore"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 )
 
 // Names of ignore files. Each applies to the directory that contains it. Rules in ownRules take
@@ -85,7 +85,7 @@ func (b Boundary) readRules(file string) []byte {
 	}
 	data, _ := os.ReadFile(file)
 	if filepath.Base(file) == ownRules {
-		return bom.UTF8(data)
+		return textfile.UnixLines(textfile.Decode(data))
 	}
 	return bytes.TrimPrefix(data, []byte("\uFEFF")) // git skips the byte order mark, but does not decode UTF-16
 }

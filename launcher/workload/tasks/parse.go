@@ -47,11 +47,12 @@ func (f Flags) Lists() (names []string) {
 // Any reports whether the flags request a sweep.
 func (f Flags) Any() bool { return len(f.Array)+len(f.Each)+len(f.Table)+len(f.Grid) > 0 }
 
-// Files provides the file access that [Parse] needs for lists and globs.
+// Files provides the file access that [Parse] needs for lists and globs, and the rules for reading them.
 type Files struct {
 	Read func(name string) ([]byte, error)      // reads a file; "-" means standard input
 	Glob func(pattern string) ([]string, error) // returns the matching paths, in order
 
+	Reading
 }
 
 // Parse builds a sweep from the flags. Any error is a usage error.
@@ -128,7 +129,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		if err := l.checkOverlap(); err != nil {
 			return nil, fmt.Errorf("--grid %s: %w", names[i], err)
 		}
-		isListed := slices.ContainsFunc(l, func(one item) bool { return one.isListed })
+		isListed := slices.ContainsFunc(l, func(one item) bool { return one.lines != nil })
 		s.Params = append(s.Params, Param{Name: names[i], Values: l.values(), Listed: isListed})
 	}
 	return s, nil
@@ -236,7 +237,7 @@ func each(text string, files Files, mayMatchNothing bool) (list, error) {
 		if text == "-" {
 			name = text
 		}
-		return read(name, files)
+		return readLines(name, "", files)
 	}
 
 	found, err := files.Glob(text)
@@ -252,20 +253,6 @@ func each(text string, files Files, mayMatchNothing bool) (list, error) {
 		l = append(l, item{text: f})
 	}
 	return l, nil
-}
-
-func read(name string, files Files) (list, error) {
-	if name == "" {
-		return nil, errors.New("@: the file name is missing")
-	}
-	data, err := files.Read(name)
-	if err != nil {
-		return nil, err
-	}
-	if name == "-" {
-		name = "standard input"
-	}
-	return lines(name, data)
 }
 
 // gridName matches a valid parameter name.
@@ -288,7 +275,7 @@ func grid(text string, files Files) (string, list, error) {
 	var l list
 	var err error
 	if file, ok := strings.CutPrefix(values, "@"); ok {
-		l, err = read(file, files)
+		l, err = readLines(file, name, files)
 	} else {
 		l, err = parseList(values)
 	}

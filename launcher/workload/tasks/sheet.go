@@ -1,29 +1,29 @@
 package tasks
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/csv"
-	"errors"
 	"fmt"
-	"io"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// A sheet is the CSV or TSV file of --table. It is not to be confused with a [Table], which holds the outcomes.
+// A sheet reads the rows below the header in the CSV or TSV file of --table. It is not to be confused with a [Table],
+// which holds the outcomes.
 type sheet struct {
-	text       []byte // UTF-8 that ends with a newline
-	firstLine  int    // the number of lines in the file before text
-	delimiters []rune // the possible delimiters, the most likely first
+	scanner
+	layout
+	asData  bool // see [Reading]
+	earlier earlierRows
+	places  []int // the position of each column of earlier; nil if the sheet lacks one
+
+	params  []Param
+	omitted omissions
+	doubt   error // about the first row that may not mean what it says
 }
 
 // readSheet returns a parameter for each column of a CSV or TSV file.
@@ -32,160 +32,347 @@ func readSheet(name string, files Files) ([]Param, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--table: %w", err)
 	}
-	params, err := parseSheet(name, data)
+	s, err := files.parseSheet(name, data)
 	if err != nil {
 		return nil, fmt.Errorf("--table %s: %w", name, err)
 	}
-	return params, nil
+
+	if name == "-" {
+		name = "standard input"
+	}
+	files.report(name, &s.omitted)
+	return s.params, nil
 }
 
-func parseSheet(name string, data []byte) ([]Param, error) {
-	s, err := newSheet(name, data)
+func (r *Reading) parseSheet(name string, data []byte) (*sheet, error) {
+	text, err := decode(data)
+	if err == nil {
+		err = checkUTF8(text)
+	}
+	if err != nil {
+		return nil, hint.Errorf(err, `save it as "CSV UTF-8"`)
+	}
+
+	wanted := namesIn(r.Command)
+	earlier := r.earlierRows(func(p Param) bool { return p.Column })
+	for _, p := range earlier.params {
+		wanted[p.Name] = cmp.Or(wanted[p.Name], p.Name)
+	}
+	search := newHeaderSearch(name, text, wanted)
+
+	var firstErr error
+	for _, head := range search.find() {
+		s, err := r.newSheet(search, &head, earlier)
+		if err == nil {
+			err = s.readRows()
+		}
+		if err == nil {
+			return s, s.finish(wanted)
+		}
+		firstErr = cmp.Or(firstErr, err)
+	}
+	return nil, cmp.Or(firstErr, noRowsError())
+}
+
+func checkUTF8(text string) error {
+	if utf8.ValidString(text) {
+		return nil
+	}
+	for number := 1; ; number++ {
+		var line string
+		line, text = cutLine(text)
+		if !utf8.ValidString(line) {
+			return notUTF8(number)
+		}
+	}
+}
+
+func (r *Reading) newSheet(search *headerSearch, head *header, earlier earlierRows) (*sheet, error) {
+	if err := search.checkDelimiter(head); err != nil {
+		return nil, err
+	}
+	if head.score == 0 && head.isSection() {
+		return nil, sectionError(&head.row)
+	}
+	l, err := newLayout(head, namesIn(r.Command))
 	if err != nil {
 		return nil, err
 	}
 
-	var firstErr error
-	for _, delimiter := range s.delimiters {
-		params, err := s.columns(delimiter, false)
-		if errors.Is(err, csv.ErrBareQuote) { // many programs do not quote a cell such as 5" disk
-			params, err = s.columns(delimiter, true)
-		}
-		if err == nil {
-			unescapeOwnTable(params)
-			return nameColumns(params)
-		}
-		firstErr = cmp.Or(firstErr, err)
+	s := &sheet{scanner: head.below, layout: l, asData: r.AsData || l.isOwnTable, earlier: earlier}
+	s.omitted.hasRowNames = len(l.names) > head.width()
+	if head.isComment {
+		s.omitted.headerComment = head.line
 	}
-	return nil, firstErr
+	for _, p := range earlier.params {
+		position, ok := l.positions[p.Name]
+		if !ok {
+			s.places = nil
+			break
+		}
+		s.places = append(s.places, position)
+	}
+
+	rows := min(strings.Count(s.text, "\n")+1, len(s.text)/len(l.names)+1, maxTasks)
+	s.params = make([]Param, len(l.names))
+	for i, name := range l.names {
+		s.params[i] = Param{Name: name, Values: make([]string, 0, rows), Joined: true, Column: true}
+	}
+	return s, search.skipTitle(head, &s.omitted)
 }
 
-// delimiterLine matches the first line with which a file tells Excel its delimiter.
-var delimiterLine = lazyregexp.New(`^"?sep=([^"\r\n])"?[,;\t]*\r?\n`)
-
-// header matches the first row, and quotedText the quoted cells in it.
-var (
-	header     = lazyregexp.New(`("[^"]*"|[^\r\n])+`)
-	quotedText = lazyregexp.New(`"[^"]*"`)
-)
-
-// newSheet decodes a file, and finds its delimiter.
-func newSheet(name string, data []byte) (*sheet, error) {
-	const advice = `save it as "CSV UTF-8"`
-	data = bom.UTF8(data)
-	if bytes.IndexByte(data, 0) >= 0 {
-		return nil, hint.Errorf(errors.New("the file is not text"), advice)
-	}
-	if bytes.IndexByte(data, '\n') < 0 { // Excel's "Macintosh CSV"
-		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
-	}
-
-	number := 0
-	for line := range bytes.Lines(data) {
-		number++
-		if !utf8.Valid(line) { // the file does not say which of Windows' code pages it uses
-			return nil, hint.Errorf(fmt.Errorf("line %d is not UTF-8", number), advice)
-		}
-	}
-
-	s := &sheet{text: append(slices.Clip(data), '\n')}
-	text := string(s.text)
-	if m := delimiterLine.FindStringSubmatch(text); m != nil {
-		s.text = s.text[len(m[0]):]
-		s.firstLine = 1
-		s.delimiters = []rune(m[1])
-		return s, nil
-	}
-
-	names := quotedText.ReplaceAllString(header.FindString(text), "")
-	count := func(delimiter rune) int { return strings.Count(names, string(delimiter)) }
-	switch {
-	case count('\t') > 0, count(',')+count(';') == 0 && strings.EqualFold(path.Ext(name), ".tsv"):
-		s.delimiters = []rune{'\t'}
-	case count(';') == 0:
-		s.delimiters = []rune{','}
-	case count(',') == 0:
-		s.delimiters = []rune{';'}
-	case count(',') > count(';'):
-		s.delimiters = []rune{',', ';'}
-	default:
-		s.delimiters = []rune{';', ','}
-	}
-	return s, nil
-}
-
-// columns parses the sheet. It skips empty rows. Bare allows quotes inside a cell that is not quoted.
-func (s *sheet) columns(delimiter rune, bare bool) (params []Param, err error) {
-	r := csv.NewReader(bytes.NewReader(s.text))
-	r.Comma = delimiter
-	r.LazyQuotes = bare
-	r.FieldsPerRecord = -1
-	r.ReuseRecord = true
-
-	named := 0 // the number of columns up to the last one that has a name
-	for {
-		cells, err := r.Read()
-		if errors.Is(err, io.EOF) {
-			return params, nil
-		}
-		if bad, ok := errors.AsType[*csv.ParseError](err); ok {
-			return nil, s.quoteError(bad.StartLine, bad.Err)
-		}
-		if err != nil {
-			return nil, err
+// readRows reads the rest of the sheet. It returns an error if a row does not fit the header.
+func (s *sheet) readRows() error {
+	var r row
+	var total error // about the latest row, because only the last one can have the totals
+	hasOddEnds := s.places != nil && strings.Contains(s.text, "\r\r\n")
+	for s.text != "" {
+		if isComment(s.text) {
+			s.readComment()
+			continue
 		}
 
-		line, _ := r.FieldPos(0)
-		if bare && strings.Contains(strings.Join(cells, ""), "\n") { // a stray quote may have swallowed other rows
-			return nil, s.quoteError(line, csv.ErrQuote)
+		r = s.nextRow(r.cells)
+		if r.width() == 0 {
+			continue
 		}
-		filled := len(cells)
-		for filled > 0 && strings.TrimSpace(cells[filled-1]) == "" {
-			filled--
+		if len(s.params[0].Values) == maxTasks {
+			return tooManyTasks(fmt.Sprintf("line %d is row %d", r.line, maxTasks+1))
+		}
+		if !s.fits(&r) {
+			return s.misfitError(&r)
 		}
 
+		doubt := s.doubtAbout(&r)
+		total = s.totalError(&r)
+		isRepeat := s.repeatsHeader(&r)
+		hasSpaces := slices.ContainsFunc(r.cells[:len(s.names)], func(c cell) bool { return c.raw != c.value })
+		isOdd := doubt != nil || total != nil || isRepeat || hasSpaces || hasOddEnds
 		switch {
-		case filled == 0: // an empty row
-		case params == nil:
-			named = filled
-			for i, name := range cells {
-				params = append(params, Param{Name: strings.TrimSpace(name), Joined: i > 0, Column: true})
-			}
-		case len(cells) < named || filled > named:
-			n := max(filled, min(len(cells), named))
-			err := fmt.Errorf("line %d has %d %s, but the header has %d", s.firstLine+line, n, format.Plural(n, "cell"), named)
-			return nil, hint.Errorf(err, "give each row one cell for each name, and put a cell in double quotes if it contains %q", delimiter)
-		case len(params[0].Values) == maxTasks:
-			return nil, fmt.Errorf("the file has more than %d rows", maxTasks)
+		case isOdd && s.addEarlier(&r, isRepeat):
+			total = nil
+		case isRepeat:
+			s.omitted.headers.add(r.line)
 		default:
-			params = params[:named]
-			for i := range params {
-				params[i].Values = append(params[i].Values, cells[i])
+			s.doubt = cmp.Or(s.doubt, doubt)
+			if hasSpaces {
+				s.omitted.spaces.add(r.line)
 			}
+			hasBreak := func(at int) bool { return strings.Contains(r.cells[at].value, "\n") }
+			if r.last != "" && slices.ContainsFunc(s.used, hasBreak) {
+				s.omitted.breaks.add(r.line)
+			}
+			s.add(&r)
 		}
 	}
+
+	s.doubt = cmp.Or(s.doubt, total)
+	return nil
 }
 
-func (s *sheet) quoteError(line int, err error) error {
-	return hint.Errorf(fmt.Errorf("line %d: %w", s.firstLine+line, err), `put the whole cell in double quotes, and write "" for a quote inside it`)
+// readComment skips a comment, unless the earlier sweep has it as a task.
+func (s *sheet) readComment() {
+	number := s.line
+	line := s.skipLine()
+	if s.places != nil {
+		if r := s.split(line, number); s.addEarlier(&r, true) {
+			return
+		}
+	}
+	s.omitted.comments.add(number)
 }
 
-// nameColumns checks the names of the columns. A column without a name, such as the index that pandas and R write, is
-// named after its position.
-func nameColumns(params []Param) ([]Param, error) {
-	if len(params) == 0 || len(params[0].Values) == 0 {
-		return nil, hint.Errorf(errors.New("the file has no rows"), "write the names of the columns in the first line, and one line for each task below it")
+// nextRow is like [scanner.row], but does not take the ditto marks of two rows for the quotes around one cell.
+func (s *sheet) nextRow(cells []cell) row {
+	start := s.scanner
+	r := s.row(cells)
+	if r.last == "" || s.isOwnTable {
+		return r
 	}
 
-	position := make(map[string]int)
-	for i := range params {
-		name := cmp.Or(params[i].Name, "column"+strconv.Itoa(i+1))
-		if first, ok := position[name]; ok {
+	first := s.split(r.text, r.line)
+	last := s.split(r.last, s.line-1)
+	if !s.fits(&first) || !s.fits(&last) {
+		return r
+	}
+	if slices.ContainsFunc(first.cells, cell.isDitto) && slices.ContainsFunc(last.cells, cell.isDitto) {
+		s.scanner = start
+		s.skipLine()
+		return first
+	}
+
+	if len(s.names) > 1 && s.doubt == nil && !s.isEarlier(&r) {
+		err := fmt.Errorf("the quotes in lines %d and %d make one cell of text that looks like several rows", first.line, last.line)
+		s.doubt = hint.Errorf(err, "if they are rows, remove the quotes"+asDataHint)
+	}
+	return r
+}
+
+func (s *sheet) add(r *row) {
+	for i := range s.params {
+		s.params[i].Values = append(s.params[i].Values, r.cells[i].value)
+	}
+}
+
+// findEarlier returns the position of a row, with any spaces around its cells, among those of the earlier sweep.
+func (s *sheet) findEarlier(r *row) (position int, ok bool) {
+	if s.places == nil || !s.fits(r) {
+		return 0, false
+	}
+	values := make([]string, len(s.places))
+	for i, at := range s.places {
+		values[i] = r.cells[at].raw
+	}
+	return s.earlier.find(values...)
+}
+
+func (s *sheet) isEarlier(r *row) bool {
+	_, ok := s.findEarlier(r)
+	return ok
+}
+
+// addEarlier adds a row with the values that it has in the earlier sweep, and reports whether that sweep has the row.
+// WouldSkip means that the row is otherwise no task.
+func (s *sheet) addEarlier(r *row, wouldSkip bool) bool {
+	position, ok := s.findEarlier(r)
+	if !ok {
+		return false
+	}
+
+	differs := wouldSkip
+	for i, at := range s.places {
+		stored := s.earlier.params[i].Values[position]
+		differs = differs || stored != r.cells[at].value
+		r.cells[at].value = stored
+	}
+	if differs {
+		s.omitted.kept.add(r.line)
+	}
+	s.add(r)
+	return true
+}
+
+// finish checks the sheet as a whole, and removes the empty margins that have no wanted name.
+func (s *sheet) finish(wanted nameSet) error {
+	if len(s.params[0].Values) == 0 {
+		return noRowsError()
+	}
+	if err := cmp.Or(s.doubt, s.unitsError()); err != nil && !s.asData {
+		return err
+	}
+
+	kept := s.params[:0]
+	for i, p := range s.params {
+		isMargin := !s.isNamed[i] && !wanted.has(p.Name) && !slices.ContainsFunc(p.Values, func(v string) bool { return v != "" })
+		if !isMargin {
+			kept = append(kept, p)
+		}
+	}
+	s.omitted.columns = len(s.params) - len(kept)
+	s.params = kept
+	s.params[0].Joined = false
+	unescapeOwnTable(s.params)
+	return nil
+}
+
+// A layout describes the columns of a sheet.
+type layout struct {
+	header    *header
+	names     []string
+	isNamed   []bool         // false if the name is made from the column's position
+	positions map[string]int // by name
+	first     int            // the position of the first column that has a name
+	used      []int          // the positions of the columns that the command uses
+
+	isOwnTable bool // the sheet is a tasks.csv
+}
+
+// newLayout checks the names of the columns. A column without a name, such as the index that pandas and R write, is named
+// after its position.
+func newLayout(head *header, placeholders nameSet) (layout, error) {
+	cells := head.cells[:head.width()]
+	if hasRowNames(head) {
+		cells = slices.Concat([]cell{{}}, cells)
+	}
+
+	l := layout{header: head, names: make([]string, len(cells)), isNamed: make([]bool, len(cells)), positions: make(map[string]int, len(cells))}
+	for i, c := range cells {
+		name := trim(c.value)
+		l.isNamed[i] = name != ""
+		if name == "" {
+			name = "column" + strconv.Itoa(i+1)
+		}
+		if first, ok := l.positions[name]; ok {
 			err := fmt.Errorf("columns %d and %d both have the name %q", first+1, i+1, name)
-			return nil, hint.Errorf(err, "give each column its own name in the first line")
+			return l, hint.Errorf(err, "give each column its own name in line %d", head.line)
 		}
-		params[i].Name = name
-		position[name] = i
+
+		l.names[i] = name
+		l.positions[name] = i
+		if placeholders.has(name) {
+			l.used = append(l.used, i)
+		}
 	}
-	return params, nil
+
+	l.first = slices.Index(l.isNamed, true)
+	l.isOwnTable = slices.Contains(l.names, runColumn)
+	return l, nil
+}
+
+// hasRowNames reports whether a sheet comes from R's write.table, whose header has no cell for the row names. Only its
+// quotes tell that from a header that lacks its last name.
+func hasRowNames(head *header) bool {
+	if !head.isQuoted() {
+		return false
+	}
+
+	s := head.below
+	for s.text != "" {
+		if isComment(s.text) {
+			s.skipLine()
+			continue
+		}
+		r := s.row(nil)
+		if r.width() == 0 {
+			continue
+		}
+
+		if len(r.cells) != len(head.cells)+1 || r.cells[0].quotes != wellQuoted {
+			return false
+		}
+		endsWithDelimiter := r.cells[len(head.cells)] == cell{}
+		return !endsWithDelimiter
+	}
+	return false
+}
+
+// fits reports whether a row has a cell for each column, and no other cells but empty ones.
+func (l *layout) fits(r *row) bool { return len(r.cells) >= len(l.names) && r.width() <= len(l.names) }
+
+// misfitError returns the error for a row that does not fit, with its most likely cause.
+func (s *sheet) misfitError(r *row) error {
+	switch {
+	case s.startsWithHash(r):
+		return hint.Errorf(fmt.Errorf("line %d starts with #, but is no comment: %s", r.line, excerpt(r.text)), `start a comment with "# ", including the space`)
+	case r.isSection():
+		return sectionError(r)
+	}
+
+	want := len(s.names)
+	got := max(r.width(), min(len(r.cells), want))
+	err := fmt.Errorf("line %d has %d %s, but the header in line %d has %d", r.line, got, format.Plural(got, "cell"), s.header.line, want)
+	isFirst := len(s.params[0].Values) == 0
+	hasStray := slices.ContainsFunc(r.cells, func(c cell) bool { return c.quotes == strayQuote })
+	quoteAdvice := fmt.Sprintf("put a cell in double quotes if it contains %q", s.delimiter)
+	switch {
+	case hasStray, r.last != "":
+		return hint.Errorf(err, `check its quotes: put the whole cell in double quotes, and write "" for a quote inside it`)
+	case got < want:
+		return hint.Errorf(err, `add the missing cells, with a %q before each even if it is empty; to skip the line, start it with "# "`, s.delimiter)
+	case isFirst && s.header.score == 0:
+		return hint.Errorf(err, `if line %d is a title, start it with "# "; otherwise %s`, s.header.line, quoteAdvice)
+	case isFirst && got == want+1:
+		return hint.Errorf(err, "if the rows start with R's row names, add a %q at the start of the header; otherwise name the last column, or %s", s.delimiter, quoteAdvice)
+	}
+	return hint.Errorf(err, "give each row one cell for each name, and %s", quoteAdvice)
 }

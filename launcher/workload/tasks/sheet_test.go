@@ -33,7 +33,7 @@ func TestSheet(t *testing.T) {
 		name, text string
 		want       []string
 	}{
-		{"text.csv", "a,b\n007,1e3\n1-3,\n x ,NA", []string{"a|b", "007|1e3", "1-3|", " x |NA"}},
+		{"text.csv", "a,b\n007,1e3\n1-3,\n x ,NA", []string{"a|b", "007|1e3", "1-3|", "x|NA"}},
 		{"quotes.csv", "a,b\n\"x,y\",\"1\n\"\"2\"\"\"\n", []string{"a|b", "x,y|1\n\"2\""}},
 		{"repeated.csv", "a\nx\nx\n", []string{"a", "x", "x"}},
 		{"excel.csv", "\uFEFFa,b,,\r\n1,2,,\r\n,,,\r\n\r\n3,4\r\n,,,\r\n", []string{"a|b", "1|2", "3|4"}},
@@ -60,16 +60,14 @@ func TestSheet(t *testing.T) {
 
 func TestSheetErrors(t *testing.T) {
 	for name, text := range map[string]string{
-		"empty":      "",
-		"header":     "a,b\n,\n",
-		"short":      "a,b\n\"1\n\",2\n3\n",
-		"long":       "sep=;\na;b;\n1;2;3\n",
-		"twice":      "a,b, a\n1,2,3\n",
-		"open quote": "a,b\n1,\"2\n3,4\n",
-		"swallowed":  "a,b\n5\",1\n2,\"x\" y\n3,4\n",
-		"latin":      "a\nM\xfcller\n",
-		"xlsx":       "PK\x03\x04\x00",
-		"grid":       "k\n1\n",
+		"empty":  "",
+		"header": "a,b\n,\n",
+		"short":  "a,b\n\"1\n\",2\n3\n",
+		"long":   "sep=;\na;b;\n1;2;3\n",
+		"twice":  "a,b, a\n1,2,3\n",
+		"latin":  "a\nM\xfcller\n",
+		"xlsx":   "PK\x03\x04\x00",
+		"grid":   "k\n1\n",
 	} {
 		_, err := parseSheet(name, text, "k=1")
 		golden.Check(t, name, err)

@@ -223,7 +223,7 @@ func needsQuotes(cell string) bool {
 			}
 		}
 	}
-	return strings.HasPrefix(cell, " ") || strings.HasSuffix(cell, " ")
+	return len(trim(cell)) < len(cell)
 }
 
 // writeSize is the number of bytes that are collected for one write.

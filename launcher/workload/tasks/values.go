@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -9,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
@@ -104,10 +102,10 @@ func (s span) widthOf(n int64) int {
 type list []item
 
 type item struct {
-	text     string // the item as the user wrote it
-	span     span
-	isRange  bool // the item is a range
-	isListed bool // the item was read from a file
+	text    string // the item as the user wrote it
+	span    span
+	isRange bool     // the item is a range
+	lines   []string // the values of a whole file, in place of text
 }
 
 func (l list) count() *big.Int {
@@ -116,7 +114,7 @@ func (l list) count() *big.Int {
 		if i.isRange {
 			n.Add(n, new(big.Int).SetUint64(i.span.count()))
 		} else {
-			n.Add(n, big.NewInt(1))
+			n.Add(n, big.NewInt(int64(max(1, len(i.lines)))))
 		}
 	}
 	return n
@@ -125,6 +123,10 @@ func (l list) count() *big.Int {
 func (l list) values() []string {
 	values := make([]string, 0, len(l))
 	for _, i := range l {
+		if i.lines != nil {
+			values = append(values, i.lines...)
+			continue
+		}
 		if !i.isRange {
 			values = append(values, i.text)
 			continue
@@ -252,26 +254,4 @@ func (l list) checkOverlap() error {
 		}
 	}
 	return nil
-}
-
-// lines returns the values in a file, one for each non-blank line. Everything except the line ending is
-// part of the value, including commas.
-func lines(name string, data []byte) (list, error) {
-	data = bom.UTF8(data)
-	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, fmt.Errorf("%s is not a text file: it has a NUL byte at offset %d", name, i)
-	}
-
-	var l list
-	for line := range bytes.Lines(data) {
-		line = bytes.TrimRight(line, "\r\n")
-		if len(bytes.TrimSpace(line)) > 0 {
-			l = append(l, item{text: string(line), isListed: true})
-		}
-	}
-
-	if len(l) == 0 {
-		return nil, fmt.Errorf("%s contains no values", name)
-	}
-	return l, nil
 }

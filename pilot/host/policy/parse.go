@@ -10,6 +10,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 )
 
 // keys lists the valid keys, for error messages.
@@ -17,10 +19,11 @@ const keys = "deny, message, sandbox, shared, max_cpu, max_bandwidth, max_pilots
 
 // Parse parses a policy in TOML. An error is a single line with the line number and the problem.
 func Parse(data []byte) (Policy, error) {
-	if len(data) > maxSize {
-		return Policy{}, fmt.Errorf("the file is larger than %d KiB", maxSize>>10)
+	data, err := textfile.Read(bytes.NewReader(data), maxSize)
+	if err != nil {
+		return Policy{}, err
 	}
-	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+	data = textfile.UnixLines(data)
 
 	var values map[string]any
 	if err := toml.Unmarshal(data, &values); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile/textfiletest"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
@@ -194,4 +195,15 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%q: %+v", data, p)
 		}
 	})
+}
+
+func TestAlteredPolicy(t *testing.T) {
+	want := policy.Policy{Deny: true, Message: "é"}
+	for seed := range textfiletest.Seeds {
+		const text = "# closed\ndeny = true\nmessage = \"é\"\n"
+		data := textfiletest.Alter(seed, text, textfiletest.LineEnds()...)
+		if got, err := policy.Parse(data); err != nil || got != want {
+			t.Errorf("Parse(%q) = %+v, %v; want %+v", data, got, err, want)
+		}
+	}
 }

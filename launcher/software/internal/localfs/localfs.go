@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -88,7 +88,7 @@ func IsFile(path string) bool {
 // ReadText reads a text file of at most 64 MiB, and returns its content as UTF-8.
 func ReadText(path string) ([]byte, error) {
 	data, err := ReadBytes(path)
-	return bom.UTF8(data), err
+	return textfile.Decode(data), err
 }
 
 // ReadBytes returns the bytes of a regular file of at most 64 MiB.

@@ -13,6 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -101,7 +102,7 @@ func (finder *Finder) withReferences(files ...string) (lists []string, local []R
 	lists = slices.Clone(files)
 	for i := 0; i < len(lists) && i < maxReferences; i++ {
 		text, _ := finder.ReadText(lists[i]) // uv reports the error later
-		for _, r := range referencesIn(lists[i], string(text)) {
+		for _, r := range referencesIn(lists[i], string(textfile.UnixLines(text))) {
 			r.Path = localfs.Absolute(filepath.Dir(lists[i]), r.Path)
 			if !finder.Untrusted.Allows(r.Path) {
 				continue // uv cannot read it either
