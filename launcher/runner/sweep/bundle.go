@@ -114,7 +114,7 @@ func (b *bundle) readOutputs() error {
 
 		one.hasDir = true
 		if end := attempt.OutputEnd(filepath.Join(b.taskDir(index), "stdout")); len(end) > 0 {
-			one.result = tasks.LastLine(end)
+			one.result = attempt.Result(filepath.Join(b.taskDir(index), "stdout"), end)
 			one.printed = true
 		}
 		if end := attempt.OutputEnd(filepath.Join(b.taskDir(index), "stderr")); len(end) > 0 {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Limits on the JSON objects that tasks print.
@@ -54,6 +56,19 @@ func Fields(result string) []Field {
 func IsCutObject(result string) bool {
 	const lastRune = 3 // bytes of an incomplete character that LastLine may have removed
 	return len(result) >= maxResult-lastRune && strings.HasPrefix(result, `{"`) && Fields(result) == nil
+}
+
+// NearObjectWarning returns a warning if a result of [LastLine] was probably meant to give columns, but is the end of
+// indented JSON or a dictionary of Python. Otherwise it returns "".
+func NearObjectWarning(result string) string {
+	const consequence = ", so its keys are not in " + TableName
+	switch {
+	case result == "}":
+		return hint.Add("the output ends with an object of several lines"+consequence, "print it as JSON on one line, for example with json.dumps without indent, or jq -c")
+	case strings.HasPrefix(result, "{'") && strings.HasSuffix(result, "}") && strings.Contains(result, "': "):
+		return hint.Add("the last line is a Python dictionary, not JSON"+consequence, "use print(json.dumps(values))")
+	}
+	return ""
 }
 
 // A parser reads one JSON object. Its methods report whether the text is valid.

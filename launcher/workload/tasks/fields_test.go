@@ -123,3 +123,11 @@ func TestKeysOfChangingRows(t *testing.T) {
 		}
 	}
 }
+
+func TestNearObjectWarning(t *testing.T) {
+	for result, want := range map[string]bool{"}": true, "{'loss': 0.3}": true, `{"loss": 0.3}`: false, "{'a', 'b'}": false, "  }": false, "": false} {
+		if got := tasks.NearObjectWarning(result); (got != "") != want {
+			t.Errorf("%q: got the warning %q, want one: %v", result, got, want)
+		}
+	}
+}
