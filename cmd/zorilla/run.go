@@ -213,7 +213,7 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 		printer.Failed(result.Err)
 	}
 	if result.Outcome == record.OutcomeApp {
-		if advice := job.InputAdvice(printer.StderrTail()); advice != "" {
+		if advice := job.InputAdvice(printer.ErrorOutput()); advice != "" {
 			screen.Printf("%s", advice)
 		}
 	}

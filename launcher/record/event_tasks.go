@@ -48,7 +48,7 @@ type TaskEnded struct {
 	tasks.Usage
 
 	Result string `json:"result,omitempty"` // the last line that the task printed; shortened unless it is a JSON object
-	Reason string `json:"reason,omitempty"` // why the task failed: the last line of its stderr that is not a stack frame, or the cause of its termination
+	Reason string `json:"reason,omitempty"` // why the task failed: the last line of its stderr that is not a stack frame, the end of its stdout if stderr is empty, or the cause of its termination
 
 	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
 

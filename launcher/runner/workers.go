@@ -127,8 +127,8 @@ func (t *workerTracker) warn(e core.WorkerChanged) *record.Undelivered {
 	}
 
 	if !e.Result.Exit.OK() { // the error output may show what the worker's host lacks
-		stderr := filepath.Join(t.out.Path, record.WorkerName(int(rank)), string(record.Stderr))
-		if text := t.explainer.Explain(e.Result.Exit, attempt.OutputEnd(stderr)); text != "" {
+		ends := attempt.OutputEnds(filepath.Join(t.out.Path, record.WorkerName(int(rank))))
+		if text := t.explainer.ExplainOutputs(e.Result.Exit, ends); text != "" {
 			t.warnings.Worker(rank, site, text)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -45,6 +46,15 @@ type Explainer struct {
 
 // NewExplainer returns the explainer for a job.
 func NewExplainer(job Job) *Explainer { return &Explainer{job: job, known: make(map[string]string)} }
+
+// ExplainOutputs is like [Explainer.Explain], but also reads standard output if standard error is blank.
+func (e *Explainer) ExplainOutputs(exit wire.Exit, ends tasks.OutputEnds) string {
+	text := e.Explain(exit, ends.ErrorText())
+	if text == "" && ends.UsesStdout() { // a blank standard error can be a sign too
+		return e.Explain(exit, nil)
+	}
+	return text
+}
 
 // Explain returns a warning with a hint for a failed worker or task, or "" if the cause is unknown. Output is the
 // end of its error output.

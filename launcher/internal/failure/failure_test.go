@@ -7,8 +7,27 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
+
+func TestStdoutCountsOnlyWithoutStderr(t *testing.T) {
+	const library = "libnowhere.so.1"
+	message := []byte(library + ": cannot open shared object file")
+	failed := wire.Exit{Reason: wire.ExitProgram, Code: 1}
+	e := failure.NewExplainer(failure.Job{Root: t.TempDir()})
+
+	if got := e.ExplainOutputs(failed, tasks.OutputEnds{Stdout: message}); !strings.Contains(got, library) {
+		t.Errorf("without stderr: got %q, want the library", got)
+	}
+	if got := e.ExplainOutputs(failed, tasks.OutputEnds{Stdout: message, Stderr: []byte("other")}); got != "" {
+		t.Errorf("with stderr: got %q, want nothing", got)
+	}
+	notFound := wire.Exit{Reason: wire.ExitProgram, Code: 127}
+	if got := e.ExplainOutputs(notFound, tasks.OutputEnds{Stdout: []byte("step 1")}); !strings.Contains(got, "127") {
+		t.Errorf("with status 127: got %q, want its meaning", got)
+	}
+}
 
 // The script hints.txt of cmd/zorilla runs the flags of the hints.
 func TestExplain(t *testing.T) {

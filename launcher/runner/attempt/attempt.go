@@ -4,6 +4,7 @@ package attempt
 
 import (
 	"os"
+	"path/filepath"
 	"strconv"
 	"time"
 
@@ -41,8 +42,13 @@ const MaxText = 200
 // cause of a failure.
 const endSize = 2 * tasks.MaxObject
 
-// OutputEnd returns the last bytes of a file with stdout or stderr. The result is empty if the file cannot be read.
-func OutputEnd(path string) []byte {
+// OutputEnds returns the last bytes of the files stdout and stderr in dir.
+func OutputEnds(dir string) tasks.OutputEnds {
+	return tasks.OutputEnds{Stdout: outputEnd(filepath.Join(dir, "stdout")), Stderr: outputEnd(filepath.Join(dir, "stderr"))}
+}
+
+// outputEnd returns the last bytes of a file. The result is empty if the file cannot be read.
+func outputEnd(path string) []byte {
 	info, err := os.Stat(path) // most files are empty, and Stat is cheaper than Open
 	if err != nil || info.Size() == 0 {
 		return nil

@@ -39,11 +39,10 @@ type bundle struct {
 type taskOutput struct {
 	coresweep.Output // the task's short stdout and stderr, from the bundle's combined output file; Attempt is 0 if that has none
 
-	result    string // the last line of its standard output
-	lastError string // see [tasks.ErrorLine]
-	errorEnd  []byte // the end of its standard error
-	printed   bool   // the task wrote to stdout or stderr
-	hasDir    bool   // the task has a directory in the bundle
+	ends    tasks.OutputEnds
+	result  string // the last line of its standard output
+	printed bool   // the task wrote to stdout or stderr
+	hasDir  bool   // the task has a directory in the bundle
 }
 
 func (b *bundle) createPart() error {
@@ -113,13 +112,14 @@ func (b *bundle) readOutputs() error {
 		}
 
 		one.hasDir = true
-		if end := attempt.OutputEnd(filepath.Join(b.taskDir(index), "stdout")); len(end) > 0 {
-			one.result = attempt.Result(filepath.Join(b.taskDir(index), "stdout"), end)
+		ends := attempt.OutputEnds(b.taskDir(index))
+		if len(ends.Stdout) > 0 {
+			one.ends.Stdout = ends.Stdout
+			one.result = attempt.Result(filepath.Join(b.taskDir(index), "stdout"), ends.Stdout)
 			one.printed = true
 		}
-		if end := attempt.OutputEnd(filepath.Join(b.taskDir(index), "stderr")); len(end) > 0 {
-			one.lastError = tasks.ErrorLine(end)
-			one.errorEnd = end
+		if len(ends.Stderr) > 0 {
+			one.ends.Stderr = ends.Stderr
 			one.printed = true
 		}
 		b.outputs[index] = one
@@ -153,13 +153,12 @@ func (b *bundle) decodePack(r io.Reader) error {
 			continue
 		}
 
-		stderr := bytes.Clone(o.Stderr)
+		whole := tasks.OutputEnds{Stdout: bytes.Clone(o.Stdout), Stderr: bytes.Clone(o.Stderr)}
 		b.outputs[o.Index] = taskOutput{
-			errorEnd:  stderr,
-			result:    tasks.LastLine(o.Stdout),
-			lastError: tasks.ErrorLine(o.Stderr),
-			printed:   len(o.Stdout)+len(o.Stderr) > 0,
-			Output:    coresweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: bytes.Clone(o.Stdout), Stderr: stderr},
+			ends:    whole,
+			result:  tasks.LastLine(o.Stdout),
+			printed: len(o.Stdout)+len(o.Stderr) > 0,
+			Output:  coresweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: whole.Stdout, Stderr: whole.Stderr},
 		}
 	}
 	return nil

@@ -93,7 +93,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		printer:  printer{table: o.table, output: env.Events.Output},
 		follower: env.Follower,
 		warnings: env.Warnings,
-		diagnose: env.Explainer.Explain,
+		diagnose: env.Explainer.ExplainOutputs,
 		take:     r.receiver.take,
 		origin:   func() time.Time { return clock.Origin(env.Agent.System().Now) },
 		sync:     env.Outputs.Sync,

@@ -308,7 +308,7 @@ func (r *Run) addWorker(at float64, d record.WorkerChanged) {
 	r.table.set(index, one, reason)
 }
 
-// workerError returns why a worker failed: the cause of its termination, or the last line of its stderr.
+// workerError returns why a worker failed: the cause of its termination, or the end of its output.
 func (r *Run) workerError(d record.WorkerChanged) string {
 	if d.Signal != "" && d.Reason != "" {
 		return format.WithHints(d.Reason, d.Hints)
@@ -316,8 +316,15 @@ func (r *Run) workerError(d record.WorkerChanged) string {
 	if d.Signal != "" {
 		return "killed by " + d.Signal
 	}
-	stderr := r.readOutput(filepath.Join(record.WorkerName(d.Rank), string(record.Stderr)), searchedEnd)
-	if line := tasks.ErrorLine([]byte(stderr.Text)); line != "" {
+
+	end := func(stream record.Stream) []byte {
+		return []byte(r.readOutput(filepath.Join(record.WorkerName(d.Rank), string(stream)), searchedEnd).Text)
+	}
+	ends := tasks.OutputEnds{Stderr: end(record.Stderr)}
+	if d.Reason == "" { // otherwise standard output only shows how far the worker came
+		ends.Stdout = end(record.Stdout)
+	}
+	if line := ends.Cause(); line != "" {
 		return line
 	}
 	return format.WithHints(d.Reason, d.Hints)

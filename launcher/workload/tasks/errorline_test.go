@@ -21,3 +21,21 @@ func TestErrorLine(t *testing.T) {
 		}
 	}
 }
+
+func TestCause(t *testing.T) {
+	for _, tt := range []struct{ stdout, stderr, want string }{
+		{"", "", ""},
+		{"ERROR: out\n", "err\n", "err"},
+		{"step 1\nlost atoms\n", " \n", "lost atoms"},
+		{"step 1\nERROR: lost atoms\n\nLast command: run\n", "", "ERROR: lost atoms | Last command: run"},
+		{"ERROR: old\nFatal error: new\n", "", "Fatal error: new"},
+		{"ERROR: recovered\na\nb\nc\nd\n", "", "d"},
+		{"error = 0.1\nerror: 0.2\ndiverged\n", "", "diverged"},
+		{"Exception: bad\n\tat A.main(A.java:3)\n", "", "Exception: bad"},
+		{"\x1f\x8b\x08\x00data", "", ""},
+	} {
+		if got := (tasks.OutputEnds{Stdout: []byte(tt.stdout), Stderr: []byte(tt.stderr)}).Cause(); got != tt.want {
+			t.Errorf("stdout %q, stderr %q: got %q, want %q", tt.stdout, tt.stderr, got, tt.want)
+		}
+	}
+}

@@ -97,11 +97,9 @@ func TestPartialLinesBackOff(t *testing.T) {
 	})
 }
 
-func TestStderrTail(t *testing.T) {
-	var c stderrTail
-	c.add([]byte(strings.Repeat("x", 3*stderrTailSize) + "abc"))
-	c.add([]byte("def"))
-	if got := string(c); len(got) != stderrTailSize || !strings.HasSuffix(got, "xabcdef") {
-		t.Errorf("%d bytes, which end with %q", len(got), got[max(0, len(got)-10):])
+func TestAppendTail(t *testing.T) {
+	got := appendTail(appendTail(nil, []byte("xxxxxxxxxabc"), 5), []byte("de"), 5)
+	if string(got) != "abcde" {
+		t.Errorf("got %q, want abcde", got)
 	}
 }

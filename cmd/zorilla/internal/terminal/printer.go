@@ -44,10 +44,10 @@ type Printer struct {
 
 	created time.Time
 
-	mu         sync.Mutex
-	tally      record.Tally
-	steps      steps
-	stderrTail stderrTail
+	mu     sync.Mutex
+	tally  record.Tally
+	steps  steps
+	errors errorOutput
 
 	lastLine   map[string]string // the last line shown, for each site that is neither up nor queued
 	lastReason map[string]string // the last failure shown, by site
@@ -103,11 +103,9 @@ func (p *Printer) Event(e record.Event) {
 	}
 
 	if o, ok := e.Data.(record.OutputWritten); ok {
-		if o.Stream == record.Stderr {
-			p.mu.Lock()
-			p.stderrTail.add(o.Data)
-			p.mu.Unlock()
-		}
+		p.mu.Lock()
+		p.errors.write(o)
+		p.mu.Unlock()
 		switch {
 		case p.o.JSON: // the event has been printed as JSON
 		case o.Task:
@@ -123,6 +121,7 @@ func (p *Printer) Event(e record.Event) {
 
 	p.mu.Lock()
 	p.tally.Add(e)
+	p.errors.observe(e.Data)
 	p.mu.Unlock()
 	p.screen.changed()
 
@@ -376,7 +375,7 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 	case d.State == record.WorkerDone && d.Signal != "":
 		return fmt.Sprintf("worker %d%s: killed by %s", d.Rank, where, d.Signal)
 	case d.State == record.WorkerDone && d.Exit != nil && *d.Exit != 0:
-		return fmt.Sprintf("worker %d%s: exit status %d", d.Rank, where, *d.Exit)
+		return fmt.Sprintf("worker %d%s: exit status %d%s", d.Rank, where, *d.Exit, format.Because(p.unseenCause(d.Rank)))
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Signal != "": // with --retries
 		return fmt.Sprintf("worker %d%s: killed by %s in attempt %d", d.Rank, where, d.Signal, d.Attempt)
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
@@ -398,6 +397,16 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 		return fmt.Sprintf("worker %d%s: %s%s", d.Rank, where, d.State, p.repeats.because(d.Reason, d.Hints))
 	}
 	return ""
+}
+
+// unseenCause returns the cause of a worker's failure if that went to a file or pipe with its standard output.
+func (p *Printer) unseenCause(rank int) string {
+	if p.screen.OutTTY && !p.o.JSON {
+		return ""
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return format.Shortened(p.errors.causeInStdout(rank), maxResultText)
 }
 
 // summarize prints the advice about wasted resources, and then the summary of a sweep. For other runs it
@@ -448,24 +457,12 @@ func endLine(st record.Status, d record.RunEnded) string {
 	return text
 }
 
-// stderrTailSize is the number of bytes that a stderrTail retains.
-const stderrTailSize = 4 << 10
-
-// stderrTail holds the last bytes that the workers wrote to standard error.
-type stderrTail []byte
-
-func (t *stderrTail) add(p []byte) {
-	*t = append(*t, p[max(0, len(p)-stderrTailSize):]...)
-	if n := len(*t) - stderrTailSize; n > 0 {
-		*t = append((*t)[:0], (*t)[n:]...)
-	}
-}
-
-// StderrTail returns the last 4 KiB that the workers wrote to standard error.
-func (p *Printer) StderrTail() []byte {
+// ErrorOutput returns the last 4 KiB that the workers wrote to standard error, followed by the causes of failure that
+// they wrote to standard output instead.
+func (p *Printer) ErrorOutput() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Clone(p.stderrTail)
+	return slices.Concat(p.errors.stderr, p.errors.causes)
 }
 
 // Ended reports whether the Printer has received the end of the run.
