@@ -25,37 +25,30 @@ func Flattened(err error) hint.Failures {
 // OneLine returns the printed form of [Flattened]: the message on one line, and each hint on a line of its own.
 func OneLine(err error) string { return Flattened(err).String() }
 
-// ShortenedFailures truncates failures as [Shortened] would truncate their printed form. It omits the hints
-// and failures for which there is no room.
+// maxHintBytes limits the hints of one message together. A hint that lists the files to send can have thousands.
+const maxHintBytes = 16 << 10
+
+// ShortenedFailures truncates the texts of failures to n bytes in all, and omits the failures for which there is no room.
+// Their hints do not count, and are never truncated, because the user pastes them. A hint that exceeds maxHintBytes
+// is omitted.
 func ShortenedFailures(failures hint.Failures, n int) hint.Failures {
-	if len(failures.String()) <= n {
-		return failures
-	}
-
-	// take returns as much of a part as fits after its label, and subtracts both from n.
-	take := func(label, part string) (string, bool) {
-		n -= len(label)
-		if n < len("...") {
-			return "", false
-		}
-		part = Shortened(part, n)
-		n -= len(part)
-		return part, true
-	}
-
 	var short hint.Failures
-	hintLabel := WithHints("", []string{""})
+	hintRoom := maxHintBytes
 	for _, f := range failures {
-		text, fits := take(hint.SiteLabel(f.Site), f.Text)
-		if !fits {
+		n -= len(hint.SiteLabel(f.Site))
+		if n < min(len(f.Text), len("...")) {
 			break
 		}
+		text := Shortened(f.Text, n)
+		n -= len(text) + len("\n")
+
 		short = append(short, hint.Failure{Site: f.Site, Code: f.Code, Text: text})
 		for _, h := range f.Hints {
-			h, _ = take(hintLabel, h)
-			short = short.WithHint(h)
+			if size := len(hint.Add("", h)); size <= hintRoom {
+				hintRoom -= size
+				short = short.WithHint(h)
+			}
 		}
-		n -= len("\n")
 	}
 	return short
 }
@@ -64,4 +57,10 @@ func ShortenedFailures(failures hint.Failures, n int) hint.Failures {
 func ShortenedMessage(text string, hints []string, n int) (string, []string) {
 	short := ShortenedFailures(hint.Failures{{Text: text, Hints: hints}}, n)
 	return short.Text(), short.Hints()
+}
+
+// ShortenedWithHints is like [ShortenedMessage], for the printed form of a message.
+func ShortenedWithHints(message string, n int) string {
+	text, hints := hint.Split(message)
+	return WithHints(ShortenedMessage(text, hints, n))
 }

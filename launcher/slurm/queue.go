@@ -223,7 +223,7 @@ func (q *Queue) warn(id, text string) {
 	if id != "" {
 		text = "job " + id + ": " + text
 	}
-	q.Printf("%s", format.Shortened(text, 4000))
+	q.Printf("%s", format.ShortenedWithHints(text, 4000))
 }
 
 // cancel ends a job. A job whose script has exited keeps its result and still returns its files.

@@ -130,7 +130,7 @@ func (h *history) add(at float64, event record.EventData) {
 
 // reasonText returns a reason and its hints as the page shows them in a tooltip or a cell.
 func reasonText(reason string, hints []string) string {
-	return format.Shortened(format.WithHints(reason, hints), maxText)
+	return format.WithHints(format.ShortenedMessage(reason, hints, maxText))
 }
 
 func (h *history) addSite(at float64, d record.SiteChanged) {

@@ -257,7 +257,7 @@ func (t *table) set(index int, one row, reason string) {
 	}
 	one.reason = 0
 	if reason != "" {
-		one.reason = t.reasons.id(shortened(reason))
+		one.reason = t.reasons.id(format.ShortenedWithHints(record.PublicText(reason), maxText))
 	}
 	if int(one.reason) == len(t.groups) {
 		t.groups = append(t.groups, t.patterns.id(failurePattern(t.reasons.values[one.reason])))

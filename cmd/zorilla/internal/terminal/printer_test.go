@@ -252,3 +252,11 @@ func TestPackageStepsNameTheirSourceOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestLongHintIsPrintedWhole(t *testing.T) {
+	advice := "add" + strings.Repeat(" --input a:b", maxLine)
+	message, hints, _ := strings.Cut(Plain(hint.Add(strings.Repeat("x", 2*maxLine), advice)), "\n")
+	if len(message) > maxLine+100 || !strings.HasSuffix(hints, advice) {
+		t.Errorf("got a message of %d bytes, and %d bytes for a hint of %d", len(message), len(hints), len(advice))
+	}
+}

@@ -27,18 +27,26 @@ func printable(r rune) rune {
 // Plain makes a message safe to print. Messages can contain untrusted text from file names, remote
 // programs and servers. Plain replaces control characters and shortens very long lines. It indents all
 // lines but the first, so that they cannot be mistaken for separate zorilla messages. It quotes the
-// arguments in hints for the user's shell.
+// arguments in hints for the user's shell, and never shortens a hint, so that it can be pasted.
 func Plain(s string) string {
 	s, hints := hint.Split(s)
-	for _, h := range hints {
-		s = hint.Add(s, usershell.Current().Requote(h))
-	}
-
-	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
+	lines := printableLines(s)
 	for i, l := range lines {
-		lines[i] = shorten(strings.Map(printable, strings.ReplaceAll(l, "\t", "  ")))
+		lines[i] = shorten(l)
+	}
+	for _, h := range hints {
+		lines = append(lines, printableLines(hint.Add("", usershell.Current().Requote(h)))[1:]...)
 	}
 	return strings.Join(lines, "\n  ")
+}
+
+// printableLines returns the lines of s, without control characters.
+func printableLines(s string) []string {
+	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
+	for i, l := range lines {
+		lines[i] = strings.Map(printable, strings.ReplaceAll(l, "\t", "  "))
+	}
+	return lines
 }
 
 // Wrapped is like [Plain], but breaks the first line to fit a width, unless that is 0. Hints are not broken, so that
