@@ -93,7 +93,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	if err := p.cleanUp(failed); err != nil {
 		p.summary.fail(r.Out, err)
 	}
-	if err := p.summary.end(); err != nil {
+	if err := p.summary.end(!r.Watched); err != nil {
 		return err
 	}
 
@@ -359,6 +359,9 @@ func (p *putter) putAll(list []*result) {
 
 	for _, f := range files {
 		err := p.retryHeld(p.put, f)
+		if p.afterPut != nil {
+			p.afterPut(f.path)
+		}
 		if err == nil {
 			p.applied = append(p.applied, f)
 			continue

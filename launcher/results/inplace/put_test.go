@@ -262,14 +262,15 @@ func TestKilledInTheMiddle(t *testing.T) {
 	if state := os.Getenv("INPLACE_STATE"); state != "" {
 		r, err := inplace.Open(state)
 		must(t, err)
-		wantConflict(t, r.Put(nil, func(l inplace.Line) {
-			switch {
-			case strings.Contains(l.Text, "100."+outName):
+		r.AfterPut(func(path string) {
+			switch filepath.Base(path) {
+			case "100":
 				fmt.Println("kill me")
-			case strings.Contains(l.Text, "250."+outName): // wait here to be killed
+			case "250": // wait here to be killed
 				os.Stdin.Read(make([]byte, 1))
 			}
-		}))
+		})
+		wantConflict(t, r.Put(nil, func(inplace.Line) {}))
 		return
 	}
 	here := files{}

@@ -90,6 +90,8 @@ type Run struct {
 
 	state string
 	mu    *sync.Mutex // held by NoteInputs and NoteCorrected
+
+	afterPut func(path string) // lets a test stop between two files; otherwise nil
 }
 
 // startDir returns the directory in which the run was started.

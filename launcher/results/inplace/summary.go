@@ -77,14 +77,14 @@ type summary struct {
 	stale    names // earlier results that repeated tasks have not written again
 	replaced int
 
-	besides     int   // number of results that were stored next to a conflicting local file
-	moreBesides names // results stored next to a conflicting local file that did not get a message of their own
-	limited     names // files that got fewer permissions than the program gave them
-	unlinked    names // replaced files whose other hard links were not replaced
-	recreated   names // files that were removed locally since the start and written again
-	unsentEqual names // files that were not sent and already have the result's content
-	unseen      names // results of earlier runs that were not sent, and are replaced
-	repeated    names // files that several tasks wrote with the same content
+	besides     []besideFile // the first results that were stored next to a conflicting local file
+	moreBesides names        // results stored next to a conflicting local file that did not get a message of their own
+	limited     names        // files that got fewer permissions than the program gave them
+	unlinked    names        // replaced files whose other hard links were not replaced
+	recreated   names        // files that were removed locally since the start and written again
+	unsentEqual names        // files that were not sent and already have the result's content
+	unseen      names        // results of earlier runs that were not sent, and are replaced
+	repeated    names        // files that several tasks wrote with the same content
 }
 
 // problems are the results that are not applied.
@@ -131,21 +131,28 @@ func (s *summary) warnAll(text string, list names) {
 	s.warnOf(text, list)
 }
 
+// A besideFile is a result that was stored next to a conflicting local file.
+type besideFile struct {
+	path   string // of the local file
+	why    string // why it is not replaced, and where the result is
+	unsent bool
+}
+
 func (s *summary) beside(f *result, path string) {
 	s.hidden.add(f.path)
-	s.besides++
-	name := s.name(f.path)
-	switch {
-	case s.besides > namesInWarning:
+	if len(s.besides) == namesInWarning {
 		s.moreBesides.add(f.path)
-	case f.unsent:
-		text := fmt.Sprintf("%s %s, because it was not sent to the worker; the run's version is %s", name, ReasonNotReplaced, s.name(path))
-		s.warn("%s", hint.Add(text, "add --input "+name+" to let the program read and replace the file"))
-	case f.old != nil && f.old.IsDir():
-		s.warn("%s %s, because it is a directory on this machine; the run's version is %s", name, ReasonNotReplaced, s.name(path))
-	default:
-		s.warn("%s %s, because it was edited on this machine after the run started; the run's version is %s", name, ReasonNotReplaced, s.name(path))
+		return
 	}
+
+	why := "was edited on this machine after the run started"
+	switch {
+	case f.unsent:
+		why = "was not sent to the worker"
+	case f.old != nil && f.old.IsDir():
+		why = "is a directory on this machine"
+	}
+	s.besides = append(s.besides, besideFile{f.path, why + "; the run's version is " + s.name(path), f.unsent})
 }
 
 // substitute reports a result that is stored under another path, because the file system treats its name as that
@@ -207,14 +214,46 @@ func (s *summary) fail(path string, err error) {
 	}
 }
 
-// end reports the remaining messages, and returns an error if a result could not be written.
-func (s *summary) end() error {
-	sources := s.name(filepath.Join(s.out, s.kind+"-N"))
-	replaced := s.name(filepath.Join(s.out, replacedName))
-
+// warnOfConflicts reports the conflicts of a run that does not end with the error of [summary.conflict].
+func (s *summary) warnOfConflicts() {
+	for _, b := range s.besides {
+		text := fmt.Sprintf("%s %s, because it %s", s.name(b.path), ReasonNotReplaced, b.why)
+		s.warn("%s", hint.Add(text, s.inputAdvice(b)))
+	}
 	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
 		s.moreBesides, "add --input FILE to send a file to the worker")
-	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld)
+
+	sources := s.name(filepath.Join(s.out, s.kind+"-N"))
+	s.warnOf(fmt.Sprintf("not removed, because one %s removed a path that another wrote (the conflicting files are in %s)", s.kind, sources), s.disputed)
+	s.warnOf(fmt.Sprintf("not put in place, because the %ss wrote different content (their versions are in %s)", s.kind, sources), s.different)
+}
+
+// inputAdvice returns the hint that sends those of the files which were not sent, or "" if all were.
+func (s *summary) inputAdvice(list ...besideFile) string {
+	flags := ""
+	for _, b := range list {
+		if b.unsent {
+			flags += " --input " + project.ShellArgument(s.name(b.path))
+		}
+	}
+	if flags == "" {
+		return ""
+	}
+	return "to let the program read and replace a file, add" + flags
+}
+
+// end reports the remaining messages, and returns an error if a result could not be written. If failsOnConflict is set and
+// there is no such error, the caller must report the result of [summary.conflict].
+func (s *summary) end(failsOnConflict bool) error {
+	replaced := s.name(filepath.Join(s.out, replacedName))
+
+	conflictFollows := failsOnConflict && s.err == nil
+	if !conflictFollows {
+		s.warnOfConflicts()
+	}
+	if !conflictFollows || s.unaccepted.count > namesInWarning { // the error names only that many
+		s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld)
+	}
 	s.warnOf("only tasks with the state done have their files put in place; other files remain in", s.unsuccessful)
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, because "+why, *s.refused[why])
@@ -223,8 +262,6 @@ func (s *summary) end() error {
 		s.warnOf("not removed, because "+why, *s.unremoved[why])
 	}
 
-	s.warnOf(fmt.Sprintf("not removed, because one %s removed a path that another wrote (the conflicting files are in %s)", s.kind, sources), s.disputed)
-	s.warnOf(fmt.Sprintf("not put in place, because the %ss wrote different content (their versions are in %s)", s.kind, sources), s.different)
 	s.warnOf(fmt.Sprintf("several %ss wrote the same content to these files, and it is stored once, so lines are missing if they were appending", s.kind), s.repeated)
 
 	s.warnWithHint("these files were not sent to the worker, and the run wrote the content that they already had",
@@ -260,13 +297,17 @@ func (s *summary) end() error {
 func (s *summary) conflict(run string) error {
 	var errs []error
 	if s.hidden.count > 0 {
-		err := fmt.Errorf("%w, because other files have their names: %s", ErrConflict, s.names(s.hidden, namesInWarning))
-		errs = append(errs, hint.Errorf(err, "to use the new results, move or remove those files, then run zorilla rerun %s", run))
+		err := fmt.Errorf("%w, because other files have their names: %s", ErrConflict, s.hiddenFiles())
+		err = hint.Errorf(err, "to use the new results, move or remove those files, then run zorilla rerun %s", run)
+		if advice := s.inputAdvice(s.besides...); advice != "" {
+			err = hint.Errorf(err, "%s", advice)
+		}
+		errs = append(errs, err)
 	}
 
 	if s.unaccepted.count > 0 {
-		err := fmt.Errorf("%w, because another machine has changed scripts, programs or settings: %s", ErrConflict, s.names(s.unaccepted, namesInNote))
-		err = hint.Errorf(err, "check them, then run zorilla rerun --accept %s to put them in place", run)
+		err := fmt.Errorf("%w, because another machine has changed scripts, programs or settings: %s", ErrConflict, s.names(s.unaccepted, namesInWarning))
+		err = hint.Errorf(err, "check them in %s, then run zorilla rerun --accept %s to put them in place", s.name(s.out), run)
 		errs = append(errs, hint.Errorf(err, "in the next run, add --return '**' to accept all code, or select the results with --return"))
 	}
 
@@ -277,11 +318,24 @@ func (s *summary) conflict(run string) error {
 		contested.add(f.path)
 	}
 	if contested.count > 0 {
-		err := fmt.Errorf("%w, because several %ss changed the same path: %s", ErrConflict, s.kind, s.names(contested, namesInNote))
+		err := fmt.Errorf("%w, because several %ss changed the same path: %s", ErrConflict, s.kind, s.names(contested, namesInWarning))
 		err = hint.Errorf(err, "move the version that you want from %s into place, and remove the others", s.name(filepath.Join(s.out, s.kind+"-N")))
 		errs = append(errs, hint.Errorf(err, "in the next run, give each %s its own file name, or select the results with --return", s.kind))
 	}
 	return errors.Join(errs...)
+}
+
+// hiddenFiles names the local files that hide results, each with its cause if that is known.
+func (s *summary) hiddenFiles() string {
+	var shown []string
+	for _, path := range s.hidden.first[:min(namesInWarning, len(s.hidden.first))] {
+		name := s.name(path)
+		if i := slices.IndexFunc(s.besides, func(b besideFile) bool { return b.path == path }); i >= 0 {
+			name += " (it " + s.besides[i].why + ")"
+		}
+		shown = append(shown, name)
+	}
+	return shortlist.Join(shown, s.hidden.count)
 }
 
 // lossesOfWatched is [summary.conflict] for a job of "zorilla slurm". That has neither a rerun nor --return, so withheld
