@@ -131,7 +131,7 @@ type TasksStatus struct {
 func (t *TasksStatus) Left() int { return t.Tasks - t.Done - t.Failed - t.Stopped - t.Cancelled }
 
 // MaxOldest limits [TasksStatus].Oldest.
-const MaxOldest = 5
+const MaxOldest = 32
 
 // A RunningTask is a task of a sweep that has started and whose end has not been recorded.
 type RunningTask struct {

@@ -223,7 +223,7 @@ func TestQueuedPilotsShowReason(t *testing.T) {
 	for i, s := range steps {
 		s.site.Site = "big"
 		s.site.Wanted = 40
-		golden.Check(t, fmt.Sprint(i, " live view"), siteLine(record.SiteStatus{SiteChanged: s.site}, 4))
+		golden.Check(t, fmt.Sprint(i, " live view"), siteLine(record.SiteStatus{SiteChanged: s.site}, 4, false))
 		want := printed(plain, s.site)
 		if (want != "") != s.line {
 			t.Errorf("step %d: printed %q; want a line: %v", i, want, s.line)
@@ -287,7 +287,14 @@ func TestViewOfSweep(t *testing.T) {
 	for _, width := range []int{40, 80, 120} {
 		golden.Check(t, fmt.Sprint(width, " columns"), strings.Join(view(st, now, width, 24, false), "\n"))
 	}
-	if lines := view(st, now, 80, 5, false); len(lines) != 4 {
-		t.Errorf("a terminal of 5 lines gets %q, want 4 lines", lines)
+
+	var nine []record.RunningTask
+	for i := range 9 {
+		nine = append(nine, record.RunningTask{Task: i, Site: "lab", Started: now})
+	}
+	st.Sites[0].Tasks = 0
+	st.SetRunning(nine, now)
+	for _, height := range []int{5, 12, 40} {
+		golden.Check(t, fmt.Sprint(height, " lines"), strings.Join(view(st, now, 80, height, false), "\n"))
 	}
 }

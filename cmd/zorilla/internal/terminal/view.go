@@ -14,7 +14,8 @@ import (
 
 // view renders the status of a run in at most height lines of at most width columns. The first line is
 // about the workers or tasks, and one line for each site follows. Sites that do not fit are summarised as
-// a count. A sweep's oldest running tasks get the lines that remain.
+// a count. A sweep's oldest running tasks get the lines that remain in the first half of the height, so that earlier
+// messages stay visible.
 func view(st record.Status, now time.Time, width, height int, colour bool) []string {
 	width = max(width, 1)
 	first := workersLine(st, now)
@@ -36,7 +37,7 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 			lines = append(lines, CutTo(fmt.Sprintf("  and %d more sites", len(st.Sites)-i), width-1))
 			break
 		}
-		l := CutTo(siteLine(s, name), width-1)
+		l := CutTo(siteLine(s, name, st.Sweep != nil), width-1)
 		if code := stateColour(s.State); colour && code != "" {
 			l = "\x1b[" + code + "m" + l + "\x1b[0m"
 		}
@@ -44,13 +45,25 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 	}
 
 	if st.Sweep != nil {
-		spare := max(0, height-1-len(lines))
-		oldest := st.Sweep.Oldest[:min(len(st.Sweep.Oldest), spare)]
-		for _, l := range oldestLines(oldest, now) {
+		spare := max(0, height/2-len(lines))
+		for _, l := range runningLines(st, now, spare) {
 			lines = append(lines, CutTo(l, width-1))
 		}
 	}
 	return lines
+}
+
+// runningLines returns at most room lines about the running tasks of a sweep. The last one counts those that do not fit.
+func runningLines(st record.Status, now time.Time, room int) []string {
+	oldest := st.Sweep.Oldest
+	switch {
+	case len(oldest) == st.Running && len(oldest) <= room:
+		return oldestLines(oldest, now)
+	case len(oldest) == 0 || room < 2:
+		return nil
+	}
+	oldest = oldest[:min(len(oldest), room-1)]
+	return append(oldestLines(oldest, now), fmt.Sprintf("  and %d more running", st.Running-len(oldest)))
 }
 
 // siteRank orders the lines of sites: the user's own, then the guests that are up, then the other guests.
@@ -86,7 +99,7 @@ func workersLine(st record.Status, now time.Time) string {
 	return b.String()
 }
 
-func siteLine(s record.SiteStatus, name int) string {
+func siteLine(s record.SiteStatus, name int, isSweep bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "  %-*s ", name, s.Site)
 	state := cmp.Or(string(s.State), "waiting")
@@ -111,9 +124,9 @@ func siteLine(s record.SiteStatus, name int) string {
 	}
 
 	switch {
-	case s.Tasks > 0:
+	case isSweep && s.Running+s.Tasks > 0: // the tasks that have ended include the failed ones
 		fmt.Fprintf(&b, ", %d running, %d %s ended", s.Running, s.Tasks, format.Plural(s.Tasks, "task"))
-	case s.Running+s.Done > 0:
+	case !isSweep && s.Running+s.Done > 0:
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
 	}
 
