@@ -40,6 +40,7 @@ type Printer struct {
 	tasks        *taskOutput
 	sweep        sweepPrinter
 	pilots       pilotLines
+	readiness    readinessLines
 	runningTasks runningTasks
 
 	created time.Time
@@ -66,6 +67,7 @@ func NewPrinter(s *Screen, o PrinterOptions) *Printer {
 		screen:     s,
 		o:          o,
 		pilots:     pilotLines{screen: s, sites: make(map[string]*sitePilots)},
+		readiness:  readinessLines{screen: s},
 		created:    time.Now(),
 		lastLine:   make(map[string]string),
 		lastReason: make(map[string]string),
@@ -131,6 +133,7 @@ func (p *Printer) Event(e record.Event) {
 	}
 	if end, ok := e.Data.(record.RunEnded); ok {
 		p.end = &end
+		p.readiness.discard()
 		p.pilots.flush(true)
 		for _, text := range p.sweep.failures.counts() {
 			p.screen.Printf("%s", text)
@@ -178,7 +181,10 @@ func (p *Printer) Failed(err error) {
 }
 
 // Flush prints the lines about sites that are being delayed.
-func (p *Printer) Flush() { p.pilots.flush(false) }
+func (p *Printer) Flush() {
+	p.pilots.flush(false)
+	p.readiness.flush()
+}
 
 // check handles the result of a write to standard output. It acts only on the first error.
 func (p *Printer) check(err error) {
@@ -250,6 +256,14 @@ func (p *Printer) line(e record.Event) string {
 			return Updated(d)
 		}
 	case record.Noted:
+		isOrdinary := !p.o.Verbose && !p.o.Quiet
+		if live && isOrdinary && d.Code.IsReadiness() {
+			p.mu.Lock()
+			started := p.tally.Status().Started
+			p.mu.Unlock()
+			p.readiness.update(d, started)
+			return ""
+		}
 		if !p.o.Quiet && (p.o.Verbose || !d.Code.IsDetail()) {
 			return p.repeats.addNewHints(hint.SiteLabel(d.Site)+d.Text, d.Hints...)
 		}
