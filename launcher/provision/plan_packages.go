@@ -74,7 +74,11 @@ func (p *PackagesPlan) size() string {
 	if p.Bytes > 0 && p.Unsized == 0 {
 		size := bytesize.Format(p.Bytes)
 		if p.Estimated {
-			size += " without their installer"
+			size = "about " + size
+		}
+		arePackageFiles := p.Count > 0 && !p.Image && !p.InPlace
+		if arePackageFiles {
+			size += " as package files, often several times that once installed"
 		}
 		parts = append(parts, size)
 	}

@@ -108,6 +108,9 @@ func describeDir(cwd, dir string) string {
 	if name == "." {
 		return "the current directory"
 	}
+	if in(dir, cwd) { // ".." would not say which directory it is
+		name = shownAbsolute(dir)
+	}
 	return "the directory " + name
 }
 
@@ -116,6 +119,11 @@ func Shown(dir, file string) string {
 	if rel, err := filepath.Rel(dir, file); err == nil && (filepath.IsLocal(rel) || strings.Count(rel, "..") <= 2) {
 		return format.Shown(rel)
 	}
+	return shownAbsolute(file)
+}
+
+// shownAbsolute formats an absolute path, with ~ for the home directory.
+func shownAbsolute(file string) string {
 	if h := home(); h != "" && in(h, file) && file != h {
 		return format.Shown("~/" + slashed(h, file))
 	}
