@@ -47,12 +47,28 @@ func (f Flags) Lists() (names []string) {
 // Any reports whether the flags request a sweep.
 func (f Flags) Any() bool { return len(f.Array)+len(f.Each)+len(f.Table)+len(f.Grid) > 0 }
 
-// Files provides the file access that [Parse] needs for lists and globs, and the rules for reading them.
+// Files provides the file access that [Parse] needs for lists and globs, the rules for reading them, and the stored sweep.
 type Files struct {
 	Read func(name string) ([]byte, error)      // reads a file; "-" means standard input
 	Glob func(pattern string) ([]string, error) // returns the matching paths, in order
 
 	Reading
+
+	// Earlier is the sweep that a rerun extends, or nil. Ranges write whole numbers as it does, so that they name its tasks.
+	Earlier *Sweep
+}
+
+// earlierValues returns the values that a parameter has in f.Earlier.
+func (f Files) earlierValues(name string) []string {
+	if f.Earlier == nil {
+		return nil
+	}
+	for _, p := range f.Earlier.Params {
+		if p.Name == name {
+			return p.Values
+		}
+	}
+	return nil
 }
 
 // Parse builds a sweep from the flags. Any error is a usage error.
@@ -130,7 +146,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 			return nil, fmt.Errorf("--grid %s: %w", names[i], err)
 		}
 		isListed := slices.ContainsFunc(l, func(one item) bool { return one.lines != nil })
-		s.Params = append(s.Params, Param{Name: names[i], Values: l.values(), Listed: isListed})
+		s.Params = append(s.Params, Param{Name: names[i], Values: l.valuesLike(files.earlierValues(names[i])), Listed: isListed})
 	}
 	return s, nil
 }

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -75,7 +76,7 @@ func paddedWidth(number string) int {
 
 func (s span) count() uint64 { return uint64((s.last-s.first)/s.step) + 1 }
 
-// text formats a number of the range.
+// text formats a number of the range. A range of decimal numbers has the forms 0.5 and 1.0, as Python prints them.
 func (s span) text(n int64) string {
 	if s.decimals == 0 {
 		return fmt.Sprintf("%0*d", s.widthOf(n), n)
@@ -87,7 +88,7 @@ func (s span) text(n int64) string {
 	}
 	digits := fmt.Sprintf("%0*d", s.decimals+1, n)
 	at := len(digits) - s.decimals
-	return strings.TrimRight(strings.TrimRight(sign+digits[:at]+"."+digits[at:], "0"), ".")
+	return sign + digits[:at] + "." + cmp.Or(strings.TrimRight(digits[at:], "0"), "0")
 }
 
 func (s span) widthOf(n int64) int {
@@ -134,6 +135,31 @@ func (l list) values() []string {
 		for n := i.span.first; n <= i.span.last; n += i.span.step {
 			values = append(values, i.span.text(n))
 		}
+	}
+	return values
+}
+
+// valuesLike is like [list.values], but a whole number in a range of decimal numbers is written 1 instead of 1.0 if only
+// that form is among the known values.
+func (l list) valuesLike(known []string) []string {
+	values := l.values()
+	isKnown := make(map[string]bool, len(known))
+	for _, value := range known {
+		isKnown[value] = true
+	}
+
+	rest := values
+	for _, one := range l {
+		if !one.isRange {
+			rest = rest[1:]
+			continue
+		}
+		for i, value := range rest[:one.span.count()] {
+			if short := strings.TrimSuffix(value, ".0"); isKnown[short] && !isKnown[value] {
+				rest[i] = short
+			}
+		}
+		rest = rest[one.span.count():]
 	}
 	return values
 }
@@ -247,6 +273,7 @@ func (l list) checkOverlap() error {
 			continue
 		}
 		for _, value := range (list{one}).values() {
+			value = strings.TrimSuffix(value, ".0")
 			if other, ok := seen[value]; ok {
 				return hint.Errorf(fmt.Errorf("the ranges %s and %s both contain %s", other, one.text, value), quoteHint)
 			}
