@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -68,12 +69,38 @@ func Open(dir string) (*Cache, error) {
 		return nil, fmt.Errorf("open the package cache: %w", err)
 	}
 	for _, path := range []string{dir, c.Join(Files), c.Join(usedName), c.Join(Sets), c.Join(locksName), c.Join(toolsName), c.Join(Solutions)} {
-		if err := disk.SafeDir(path); err != nil {
+		if err := makePrivate(path); err != nil {
+			return nil, fmt.Errorf("open the package cache: %w", err)
+		}
+	}
+	if _, err := os.Lstat(c.Installed()); err == nil { // the first installation creates it
+		if err := makePrivate(c.Installed()); err != nil {
 			return nil, fmt.Errorf("open the package cache: %w", err)
 		}
 	}
 	c.sweep()
 	return c, nil
+}
+
+// makePrivate is like [disk.SafeDir], but first repairs a directory of this user that others can only read. A package
+// manager creates such directories if the cache is deleted while it runs.
+func makePrivate(path string) error {
+	err := disk.SafeDir(path)
+	if !disk.IsTaken(err) {
+		return err
+	}
+
+	info, statErr := os.Lstat(path)
+	if statErr != nil || !info.IsDir() {
+		return hint.Errorf(err, "remove it, or choose another cache with XDG_CACHE_HOME=DIR")
+	}
+	if uid, _, _ := disk.OwnersOf(info); uid != os.Getuid() {
+		return hint.Errorf(err, "choose another cache with XDG_CACHE_HOME=DIR")
+	}
+	if info.Mode().Perm()&0o022 != 0 {
+		return hint.Errorf(err, "if you trust the users who could write to it, run chmod 700 %s", usershell.Quote(path))
+	}
+	return cmp.Or(os.Chmod(path, 0o700), disk.SafeDir(path))
 }
 
 // Path returns the path of a cache; see [Open] for dir.
