@@ -52,7 +52,7 @@ trap 'echo bye; sleep 1000' EXIT
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, kv := range []string{"ASKED=1", "TWO=a\nb=c", "LANG=C.UTF-8", "OF_SSHD=yes"} {
+	for _, kv := range []string{"ASKED=1", "TWO=a\nb=c", "LANG=C.UTF-8", "OF_SSHD=yes", "TERM=dumb"} {
 		if !has(env, kv) {
 			t.Errorf("%q is not in %q", kv, env)
 		}
@@ -61,7 +61,7 @@ trap 'echo bye; sleep 1000' EXIT
 	if !strings.Contains(text, "BASH_FUNC_module%%=") || !strings.Contains(text, "PATH="+dir+"/tools:") {
 		t.Errorf("the function module, or tools in PATH, are missing in %q", env)
 	}
-	for _, name := range []string{"SSH_CONNECTION", "DISPLAY", "GAT_JOB", "SHLVL", "TERM", loginenv.Variable} {
+	for _, name := range []string{"SSH_CONNECTION", "DISPLAY", "GAT_JOB", "SHLVL", loginenv.Variable} {
 		if strings.Contains("\n"+text, "\n"+name+"=") {
 			t.Errorf("%s is in the environment", name)
 		}
@@ -166,9 +166,9 @@ func TestFailingShellReturnsBaseEnvironment(t *testing.T) {
 		t.Errorf("got error %v, want ErrNoEnvironment", err)
 	}
 	slices.Sort(env)
-	slices.Sort(base)
-	if !slices.Equal(env, base) {
-		t.Errorf("Environment = %q, want %q", env, base)
+	want := slices.Sorted(slices.Values(append(slices.Clone(base), "TERM=dumb")))
+	if !slices.Equal(env, want) {
+		t.Errorf("Environment = %q, want %q", env, want)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
