@@ -413,8 +413,11 @@ func coreTimeCells(c record.CoreTime) (allocated, efficiency, wasted string) {
 	if c.Partial && c.Results == 0 { // the record has no tasks
 		return allocated + mark, mark, mark
 	}
+	if c.Running > 0 && c.Results+c.Replaced+c.Failed == 0 { // no attempt has ended
+		return allocated + mark, "-", "-"
+	}
 	percent := func(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) + mark }
-	return allocated + mark, percent(c.Efficiency()), percent(c.Failed / c.Allocated)
+	return allocated + mark, percent(c.Efficiency()), percent(c.Failed / c.Decided())
 }
 
 // commandText returns a command line for a table, followed by its [record.Header.CommandNote].

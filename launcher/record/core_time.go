@@ -18,12 +18,15 @@ type CoreTime struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
-// Efficiency returns the fraction of the allocated time that was used for results, from 0 to 1.
+// Decided returns the allocated time without that of the running attempts, which may yet succeed or fail.
+func (c CoreTime) Decided() float64 { return c.Allocated - c.Running }
+
+// Efficiency returns the fraction of the decided time that was used for results, from 0 to 1.
 func (c CoreTime) Efficiency() float64 {
-	if c.Allocated <= 0 {
+	if c.Decided() <= 0 {
 		return 0
 	}
-	return min(1, c.Results/c.Allocated)
+	return min(1, c.Results/c.Decided())
 }
 
 func (c *CoreTime) add(d CoreTime) {
