@@ -33,6 +33,8 @@ func network(job *workload.Job, list []*sites.Site) wire.Network {
 		return ""
 	case refusalAtSites(job, list, wire.NetworkHost) != nil:
 		return wire.NetworkJob
+	case job.PrefersJobNetwork && refusalAtSites(job, list, wire.NetworkJob) == nil:
+		return cmp.Or(job.Network, wire.NetworkJob)
 	case len(list) == 1 && !job.Guests:
 		return cmp.Or(job.Network, wire.NetworkHost)
 	case job.Min < job.Workers: // default to a private job network, because workers that start later may run at any site

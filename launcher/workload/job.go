@@ -158,6 +158,8 @@ type Job struct {
 	Appended []string
 	// MayRenameDir is [literals.Paths].MayRenameDir.
 	MayRenameDir bool
+	// PrefersJobNetwork is set if the command, its variables or the scripts that it starts use the host names worker-N.
+	PrefersJobNetwork bool
 	// ReadsPythonPath is set if the started program reads the variable PYTHONPATH.
 	ReadsPythonPath bool
 	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.

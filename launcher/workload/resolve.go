@@ -190,6 +190,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		return nil, err
 	}
 
+	r.job.PrefersJobNetwork = prefersJobNetwork(r.job, &r.target, r.read.Sources)
 	r.job.Unsent = r.unsentVariables(r.windows.environ())
 	r.windows.finish(r.job, &r.target)
 	r.job.Warnings = slices.Concat(r.command.Notes, r.job.Warnings)

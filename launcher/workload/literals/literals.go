@@ -59,6 +59,8 @@ type Paths struct {
 	Names map[string]string
 	// Files is like Names for the files whose local paths are certain, such as imported modules.
 	Files map[string]string
+	// Sources lists the local paths of the files that were searched: the started scripts, and the modules that they import.
+	Sources []string
 	// Dirs lists the local directories to which the names may be relative: those in which the program runs, and those
 	// of its files.
 	Dirs []string
@@ -377,6 +379,7 @@ func (s *search) addSource(file, loader string, role role) {
 		return
 	}
 
+	s.found.Sources = append(s.found.Sources, file)
 	text := s.textOf(file)
 	if role == imported {
 		text, _, _ = strings.Cut(text, "\nif __name__ == ")

@@ -36,9 +36,12 @@ type Sources struct {
 	paths   []string // local paths of the source files, the most important first
 }
 
+// NewSources returns the Sources of a command and some files.
+func NewSources(command, files []string) *Sources { return &Sources{command: command, paths: files} }
+
 // SourcesWith returns the source files that are sent, with a command and further files. It may be called on a nil Project.
 func (p *Project) SourcesWith(command, files []string) *Sources {
-	s := &Sources{command: command, paths: files}
+	s := NewSources(command, files)
 	if p != nil {
 		s.paths = slices.Concat(p.Contents.Sources.paths, files)
 	}
@@ -85,8 +88,13 @@ func (s *Sources) texts() iter.Seq[[]byte] {
 
 // Mentions reports whether the command or a source file that is sent contains text.
 func (s *Sources) Mentions(text string) bool {
+	return s.Any(func(source []byte) bool { return bytes.Contains(source, []byte(text)) })
+}
+
+// Any reports whether match is true for the command or for the content of a source file that is sent.
+func (s *Sources) Any(match func([]byte) bool) bool {
 	for source := range s.texts() {
-		if bytes.Contains(source, []byte(text)) {
+		if match(source) {
 			return true
 		}
 	}
