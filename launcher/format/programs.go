@@ -21,6 +21,7 @@ var condaPackages = map[string]string{
 	"cargo": "rust", "rustc": "rust", "runghc": "ghc", "tclsh": "tk", "octave-cli": "octave",
 	"convert": "imagemagick", "magick": "imagemagick", "ffprobe": "ffmpeg", "dot": "graphviz", "gs": "ghostscript",
 	"awk": "gawk", "sqlite3": "sqlite", "psql": "postgresql", "gmx": "gromacs", "lmp": "lammps", "torchrun": "pytorch",
+	"iverilog": "iverilog", "vvp": "iverilog",
 	"samtools": "bioconda::samtools", "bcftools": "bioconda::bcftools", "bedtools": "bioconda::bedtools",
 	"bwa": "bioconda::bwa", "bowtie2": "bioconda::bowtie2", "minimap2": "bioconda::minimap2",
 	"blastn": "bioconda::blast", "blastp": "bioconda::blast", "fastqc": "bioconda::fastqc",
@@ -70,16 +71,21 @@ func WithHint(program string) string {
 	if text := javaCommands[program]; text != "" {
 		return text
 	}
-	if slices.Contains(sameNamed, program) {
-		return "to install it from a conda package, add --with " + program
-	}
-	if name := condaPackages[program]; name != "" {
+	if name := CondaPackage(program); name != "" {
 		return "to install it from a conda package, add --with " + name
 	}
-	if m := versioned.FindStringSubmatch(program); m != nil {
-		return "to install it from a conda package, add --with " + m[1] + "=" + m[2]
-	}
 	return "if a conda package provides it, add --with NAME"
+}
+
+// CondaPackage returns the value of --with that provides a program, or "" if none is known.
+func CondaPackage(program string) string {
+	if slices.Contains(sameNamed, program) {
+		return program
+	}
+	if m := versioned.FindStringSubmatch(program); m != nil {
+		return m[1] + "=" + m[2]
+	}
+	return condaPackages[program]
 }
 
 // ProgramNotFound returns the name of the missing program that a shell reports in a line of its standard error.

@@ -14,7 +14,7 @@ type PackagesFound struct {
 	Step  string `json:"step,omitempty"`  // description of the slow step in progress, if any
 	Bytes int64  `json:"bytes,omitempty"` // size of the packages for one host in bytes, once they are on this machine
 	Site  string `json:"site,omitempty"`  // name of the site, if the step is the installation there
-	Note  string `json:"note,omitempty"`  // description of the Java runtime or the shared libraries that are sent because the site lacks them
+	Note  string `json:"note,omitempty"`  // description of the Java runtime, programs or shared libraries that are sent because the site lacks them
 }
 
 // EventType implements [EventData].

@@ -31,6 +31,7 @@ type description struct {
 	// The source of a fallback is passed too, because a host may request it long after the command has exited.
 	Java      *java.Source
 	Libraries *libraries.Source
+	Installed *libraries.Installed
 }
 
 func (d description) Label() string { return d.From }
@@ -54,6 +55,7 @@ func (l *Layer) GobEncode() ([]byte, error) {
 	}
 	d.Java, _ = l.source.(*java.Source)
 	d.Libraries, _ = l.source.(*libraries.Source)
+	d.Installed, _ = l.source.(*libraries.Installed)
 	var b bytes.Buffer
 	err := gob.NewEncoder(&b).Encode(d)
 	return b.Bytes(), err
@@ -72,6 +74,8 @@ func (l *Layer) GobDecode(data []byte) error {
 		l.source = d.Java
 	case d.Libraries != nil:
 		l.source = d.Libraries
+	case d.Installed != nil:
+		l.source = d.Installed
 	case l.IsFallback() && l.Needs.QEMU:
 		l.source = images.QEMU{}
 	case l.IsFallback() && l.Needs.Apptainer != nil:

@@ -8,7 +8,7 @@
 // or the values of --with. Each source of a job becomes a [Layer], which hosts install and cache separately.
 //
 //	Find           returns the layers of a command; it is quick, because it runs for every job
-//	FindFallbacks  returns the layers that only some hosts need: Java, Apptainer and shared libraries
+//	FindFallbacks  returns the layers that only some hosts need: Java, Apptainer, programs and shared libraries
 //	Layer.Plan     estimates the size of a layer, and downloads no packages
 //	Layer.Prepare  downloads the packages for one platform, and caches them as a Set with a recipe
 //
@@ -37,7 +37,7 @@
 //	renv       R with renv.lock
 //	julia      Julia environments
 //	java       a Java runtime
-//	libraries  the shared libraries of compiled programs
+//	libraries  the shared libraries of compiled programs, and the distribution's programs
 //	images     the image of --image, Apptainer and QEMU; imageref and registry find images
 //
 // They share the packages cache, patch, platform and localfs.

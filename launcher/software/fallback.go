@@ -15,14 +15,16 @@ import (
 type FallbackOptions = source.FallbackOptions
 
 // FindFallbacks returns the layers that a host installs only if it lacks something that the command needs:
-// Java, Apptainer or shared libraries. They must come last in a job's list, because the other layers may provide
+// Java, Apptainer, shared libraries or installed programs. They must come last in a job's list, because the other layers may provide
 // those items. FindFallbacks reads only the headers of files, and starts no program.
 func FindFallbacks(o FallbackOptions) (List, error) {
 	if _, err := cache.Path(o.Cache); err != nil {
 		return nil, nil // without a cache nothing can be sent, but hosts may not lack anything
 	}
 	var list List
-	for _, find := range []func(*FallbackOptions) (source.Source, *wire.Needs){java.Find, images.FindApptainer, libraries.Find} {
+	room := maxNeedsSize
+	findInstalled := func(o *FallbackOptions) (source.Source, *wire.Needs) { return libraries.FindInstalled(o, room) }
+	for _, find := range []func(*FallbackOptions) (source.Source, *wire.Needs){java.Find, images.FindApptainer, libraries.Find, findInstalled} {
 		s, needs := find(&o)
 		if s == nil {
 			continue
@@ -35,9 +37,14 @@ func FindFallbacks(o FallbackOptions) (List, error) {
 			return nil, err
 		}
 		list = append(list, l)
+		room -= needs.Size()
 	}
 	return list, nil
 }
+
+// maxNeedsSize is the size in bytes of all needs of a job, up to which installed programs are added. The arguments may
+// take half of a [wire.Program], and its other fields need some room too.
+const maxNeedsSize = wire.MaxProgram * 7 / 16
 
 // newFallback returns the layer for a fallback whose sets are cached in the directory dir. It is prepared with only
 // the environment of this process.
@@ -64,7 +71,8 @@ func (list List) Fallbacks() List {
 func (list List) HasFallbackFor(program string) bool {
 	isJava := program == "java" || program == "javac"
 	return slices.ContainsFunc(list.Fallbacks(), func(l *Layer) bool {
-		return (isJava && l.Needs.Java > 0) || slices.Contains(l.Needs.Apptainer, program)
+		isInstalled := slices.ContainsFunc(l.Needs.Installed, func(p wire.Installed) bool { return p.Name == program })
+		return (isJava && l.Needs.Java > 0) || isInstalled || slices.Contains(l.Needs.Apptainer, program)
 	})
 }
 

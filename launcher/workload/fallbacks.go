@@ -16,13 +16,21 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// addFallbacks adds the layers that supply Java, Apptainer and shared libraries to hosts that lack them.
+// addFallbacks adds the layers that supply Java, Apptainer, programs and shared libraries to hosts that lack them.
 func (r *resolver) addFallbacks() error {
 	j := r.job
 	if r.image.Kind == wire.ImageMachine {
 		return r.addQEMU()
 	}
-	if r.spec.Packages == software.None || r.hasImage() || len(r.calls) == 0 {
+	if r.hasImage() || len(r.calls) == 0 {
+		return nil
+	}
+
+	var inputPrograms []string
+	if !r.target.SamePath {
+		inputPrograms = putInputsOnPath(j, r.calls)
+	}
+	if r.spec.Packages == software.None {
 		return nil
 	}
 
@@ -34,6 +42,9 @@ func (r *resolver) addFallbacks() error {
 		WorkerPath:  j.workerPath,
 		Local:       r.target.SamePath,
 		Warn:        func(text string) { j.Warnings = append(j.Warnings, text) },
+		Typed:       j.Name,
+
+		InputPrograms: inputPrograms,
 	}
 
 	if j.Project != nil {

@@ -262,9 +262,10 @@ func (j *Job) AllowsSite(name string) bool {
 	return needs.AllowsSite(name)
 }
 
-// MayProvide reports whether the job's packages or its own PATH may contain the named program.
+// MayProvide reports whether the job's packages, its inputs or its own PATH may contain the named program.
 func (j *Job) MayProvide(program string) bool {
-	if j.Packages.HasFallbackFor(program) || valueOf(j.Env, "PATH") != "" {
+	hasInputPrograms := slices.ContainsFunc(j.SearchPaths, func(entry wire.SearchDir) bool { return entry.Variable == "PATH" })
+	if j.Packages.HasFallbackFor(program) || hasInputPrograms || valueOf(j.Env, "PATH") != "" {
 		return true
 	}
 	programs := j.Packages.Programs()

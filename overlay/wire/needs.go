@@ -1,5 +1,7 @@
 package wire
 
+import "strings"
+
 // Limits on the needs of a layer.
 const (
 	MaxBinaries     = 250  // programs, or libraries
@@ -25,6 +27,9 @@ type Needs struct {
 
 	Programs  []Binary `cbor:"2,keyasint,omitempty"` // the compiled programs that the command starts
 	Libraries []Binary `cbor:"3,keyasint,omitempty"` // the shared libraries that the launcher can send
+	// Installed lists the programs of the launcher's distribution that the command may start by name. A host
+	// requests those that are not on its PATH.
+	Installed []Installed `cbor:"8,keyasint,omitempty"`
 	// Features lists the instruction set extensions of the launcher's processor, as in /proc/cpuinfo.
 	Features []string `cbor:"4,keyasint,omitempty"`
 
@@ -38,6 +43,18 @@ const LacksApptainer = "Apptainer"
 
 // LacksQEMU is the item that a host requests if it has no QEMU.
 const LacksQEMU = "QEMU"
+
+// InstalledDir is the directory in which a host installs programs of [Needs.Installed]. It requests such a program as
+// the item InstalledDir/NAME.
+const InstalledDir = "bin"
+
+// An Installed is a program that the launcher can send to a host that lacks it. Its Name has no directory.
+type Installed struct {
+	Binary
+	Package string `cbor:"20,keyasint,omitempty"` // the conda package that has the program, if that is known
+	// Starter marks a program such as make, whose failure is usually that of another program.
+	Starter bool `cbor:"21,keyasint,omitempty"`
+}
 
 // A Binary describes an ELF program or shared library.
 type Binary struct {
@@ -86,9 +103,24 @@ func (n *Needs) Validate() error {
 			}
 		}
 	}
+	if len(n.Installed) > MaxBinaries {
+		return invalidf("too many installed programs: %d", len(n.Installed))
+	}
+	for i := range n.Installed {
+		if err := n.Installed[i].validate(); err != nil {
+			return err
+		}
+	}
 	return firstError(
 		checkList("names of Apptainer", n.Apptainer, 2, MaxName),
 		checkList("processor features", n.Features, maxFeatures, maxLibraryBytes))
+}
+
+func (in *Installed) validate() error {
+	if strings.Contains(in.Name, "/") {
+		return invalidf("invalid name %.64q of an installed program", in.Name)
+	}
+	return firstError(in.Binary.validate(), checkText("conda package", in.Package, maxLibraryBytes))
 }
 
 func (b *Binary) validate() error {

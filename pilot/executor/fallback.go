@@ -54,6 +54,8 @@ func (inst installer) installFallback(ctx context.Context, i *installation, want
 		supply = f.supplyJava
 	case len(wanted.Needs.Apptainer) > 0:
 		supply = f.supplyApptainer
+	case len(wanted.Needs.Installed) > 0:
+		supply = f.supplyInstalled
 	}
 
 	supplied, err := supply(ctx)
@@ -130,7 +132,7 @@ func (f *fallback) requestJava(ctx context.Context, release int, notFound error)
 // item runs without it, unless the launcher could not be asked.
 func (f *fallback) without(ctx context.Context, err error) (layer, error) {
 	if f.wanted.Needs.Lenient && ctx.Err() == nil && !isLostConnection(err) {
-		return layer{problem: err}, nil
+		return layer{ifFailed: []string{err.Error()}}, nil
 	}
 	return layer{}, err
 }
@@ -140,7 +142,7 @@ func (f *fallback) without(ctx context.Context, err error) (layer, error) {
 // of the program that it starts. The host's own programs therefore never load these libraries. The value is
 // also valid on other hosts, to which mpirun may copy it.
 const (
-	librariesLink = ".zorilla-libraries"
+	librariesLink = install.LibrariesBeside
 	packagesLink  = ".zorilla-package-libraries"
 )
 
@@ -154,13 +156,8 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 	}
 
 	libraryPath := valueOf(f.env, "LD_LIBRARY_PATH")
-	host := native.ThisHost(native.NewLoader(filepath.Join(root, filepath.FromSlash(p.Dir)), libraryPath))
-	host.Visible = f.view.mayInspect
+	host := f.host(root)
 	host.WorkDir = root
-	host.Features = f.x.features
-	if prefix := packagesVariable(f.earlier, "CONDA_PREFIX"); prefix != "" {
-		host.PackageDir = filepath.Join(prefix, "lib")
-	}
 
 	verdict, err := host.Check(f.wanted.Needs)
 	if err != nil {
@@ -194,6 +191,18 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 		search.entries = append(search.entries, "{LD_LIBRARY_PATH}")
 	}
 	return layer{env: []string{"LD_LIBRARY_PATH=" + strings.Join(search.entries, ":")}, links: search.links, dir: search.installed}, nil
+}
+
+// host describes this host as a worker in the directory root sees it.
+func (f *fallback) host(root string) *native.Host {
+	start := filepath.Join(root, filepath.FromSlash(f.start.Program.Dir))
+	host := native.ThisHost(native.NewLoader(start, valueOf(f.env, "LD_LIBRARY_PATH")))
+	host.Visible = f.view.mayInspect
+	host.Features = f.x.features
+	if prefix := packagesVariable(f.earlier, "CONDA_PREFIX"); prefix != "" {
+		host.PackageDir = filepath.Join(prefix, "lib")
+	}
+	return host
 }
 
 // A librarySearch collects the entries of LD_LIBRARY_PATH, and the links that they refer to.
@@ -255,11 +264,6 @@ func explainFailure(_ context.Context, w workerSettings, l *launch) (func(), err
 		if err := l.checkInstructions(w, o.Exit); err != nil {
 			o.Exit = wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}
 			o.Unfit = wire.UnfitPilot
-		}
-		for _, layer := range w.layers {
-			if layer.problem != nil && o.Exit.Reason == wire.ExitProgram && !o.Exit.OK() {
-				o.Warnings = append(o.Warnings, wire.Text(layer.problem.Error()))
-			}
 		}
 	})
 	return nil, nil

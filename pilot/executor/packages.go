@@ -71,8 +71,8 @@ type layer struct {
 	packages  inventory.List
 	libraries []string // see [install.Place.Libraries]
 
-	fallback bool  // the layer supplies something that the host lacks; see [wire.Needs]
-	problem  error // why a fallback could not be installed, if the job runs without it
+	fallback bool     // the layer supplies something that the host lacks; see [wire.Needs]
+	ifFailed []string // warnings for a worker or task that fails, such as why a fallback could not be installed
 }
 
 // release unlocks the directories of the layers.
@@ -153,8 +153,19 @@ func installPackages(ctx context.Context, w *workerSettings, l *launch) (_ func(
 
 	for _, layer := range w.layers {
 		l.expose(layer.dir, readOnly)
+		if len(layer.ifFailed) > 0 {
+			w.reviews = append(w.reviews, layer.review)
+		}
 	}
 	return nil, nil
+}
+
+// review returns the layer's warnings about a worker or task that has exited.
+func (l layer) review(exit wire.Exit, _ *taskStream) []string {
+	if exit.Reason != wire.ExitProgram || exit.OK() {
+		return nil
+	}
+	return l.ifFailed
 }
 
 // linkPackages creates the links by which a worker's directory leads to its packages, unless those are mounted there.
@@ -195,6 +206,9 @@ func replaceWithLink(root *os.Root, link wire.Link) error {
 
 // activatePackages adds the job's packages to the environment.
 func activatePackages(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	if dirs := userDirs(w, l, "PATH"); len(dirs) > 0 { // the programs of --input hide the host's, but not the packages'
+		l.spec.Env = mergeEnv(l.spec.Env, []string{"PATH=" + joinDistinct(append(dirs, searchPathOf(l.spec.Env, "PATH")...))})
+	}
 	for _, layer := range w.layers {
 		env := layer.env
 		if l.plan.Root.IsIsolated() && layer.dir != "" { // the layer is read-only, because other jobs use it too

@@ -34,7 +34,7 @@ var guestFields = map[string]string{
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
 		Script.Withheld Program.Stale Program.LocaleCategories Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
 	"the pilot follows its paths only if enclosure.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
-		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
+		Needs.Programs Needs.Installed Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
 	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
 		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path
 		WorkerOptions.Entrypoint Program.ImageDir SiteOut.Wanted`,

@@ -251,8 +251,9 @@ func guessFallbacks(ctx context.Context, p *wire.Program) (wanted []wire.Package
 			continue
 		}
 
-		verdict, _ := native.ThisHost(native.NewLoader("", "")).Check(layer.Needs) // an unfit host lacks nothing that can be sent
-		lacks := verdict.Lacks
+		host := native.ThisHost(native.NewLoader("", ""))
+		verdict, _ := host.Check(layer.Needs) // an unfit host lacks nothing that can be sent
+		lacks := slices.Concat(verdict.Lacks, host.CheckInstalled(layer.Needs, hasProgram).Lacks)
 		if layer.Needs.Java > 0 {
 			release := int(max(layer.Needs.Java, p.Java))
 			if _, err := new(runtimes.Finder).Java(ctx, release, ""); err != nil {
@@ -260,7 +261,7 @@ func guessFallbacks(ctx context.Context, p *wire.Program) (wanted []wire.Package
 			}
 		}
 		for _, name := range layer.Needs.Apptainer {
-			if _, err := runtimes.FindProgram(name, os.Getenv("PATH")); err != nil {
+			if !hasProgram(name) {
 				lacks = []string{wire.LacksApptainer}
 			}
 		}
@@ -270,6 +271,12 @@ func guessFallbacks(ctx context.Context, p *wire.Program) (wanted []wire.Package
 		}
 	}
 	return wanted
+}
+
+// hasProgram reports whether a program is on the hub's PATH.
+func hasProgram(name string) bool {
+	_, err := runtimes.FindProgram(name, os.Getenv("PATH"))
+	return err == nil
 }
 
 // nearPilots returns up to nearHolders pilots of the hub's site.

@@ -5,7 +5,8 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"strings"
+	"path/filepath"
+	"runtime"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
@@ -26,16 +27,31 @@ func MissingProgramHint(program, module, site string) string {
 	if moduleName.MatchString(module) {
 		return fmt.Sprintf("load the module that provides it: add --set '%s.setup=module load %s'; or %s", site, module, WithHint(program))
 	}
-	text := fmt.Sprintf("%s; or load it at the site with --set '%s.setup=module load NAME'", WithHint(program), site)
+	return fmt.Sprintf("%s; or load it at the site with --set '%s.setup=module load NAME'", SendHint(program), site)
+}
 
+// SendHint is like [WithHint], but first suggests to send this machine's copy of the program, if that may work. The
+// name may come from a site.
+func SendHint(program string) string {
+	path := SendablePath(program)
+	if path == "" {
+		return WithHint(program)
+	}
+	return fmt.Sprintf("to send the program from this machine, add --input %s; or %s", usershell.Quote(path), WithHint(program))
+}
+
+// SendablePath returns the path of the named program on this machine's PATH, or "" if no copy of it is likely to work on
+// another host. The name may come from a site.
+func SendablePath(program string) string {
+	isSendable := filepath.Base(program) == program && !IsBoundToHost(program) && !isTool(program)
+	if !isSendable || runtime.GOOS == "windows" {
+		return ""
+	}
 	path, err := exec.LookPath(program)
-	if err != nil || IsInterpreter(program) || isTool(program) {
-		return text
+	if err != nil || isInstalled(path) {
+		return ""
 	}
-	if isSystem(path) || strings.HasPrefix(path, "/usr/") {
-		return text
-	}
-	return fmt.Sprintf("to send the program from this machine, give its path: %s; or %s", usershell.Quote(path), text)
+	return path
 }
 
 // WithHint is like [format.WithHint], but suggests the version of Python that this machine has.

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -90,10 +89,16 @@ func parseMakefile(text string) (rules []makeRule, goal string) {
 	}
 	goal = values[".DEFAULT_GOAL"]
 
+	expand := func(ref string) string {
+		if value, isAssigned := values[ref[2:len(ref)-1]]; isAssigned {
+			return value
+		}
+		return ref
+	}
 	for _, line := range lines {
 		const passes = 4 // for variables that refer to other variables
 		for pass := 0; pass < passes && len(line) <= maxValue; pass++ {
-			line = makeReference.ReplaceAllStringFunc(line, func(ref string) string { return cmp.Or(values[ref[2:len(ref)-1]], ref) })
+			line = makeReference.ReplaceAllStringFunc(line, expand)
 		}
 
 		targets, prerequisites, isRule := strings.Cut(line, ":")

@@ -67,8 +67,11 @@ func (e *Explainer) Explain(exit wire.Exit, output []byte) string {
 	if name := missingLibrary(text); name != "" {
 		return e.search(name, func() string { return explainLibrary(name, e.job.Root) })
 	}
+	if explanation := explainFullPath(text, exit); explanation != "" {
+		return explanation
+	}
 	if program := missingProgram(text, exit); program != "" {
-		return hint.Add(format.NotOnPath(format.Shortened(program, maxName)), command.WithHint(program))
+		return hint.Add(format.NotOnPath(format.Shortened(program, maxName)), command.SendHint(program))
 	}
 	for _, c := range caches {
 		if c.failure.MatchString(text) {

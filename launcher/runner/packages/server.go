@@ -205,6 +205,9 @@ func (s *Server) ForHub(ctx context.Context, site string, q *hub.Query) ([]hub.P
 		if slices.ContainsFunc(list, func(p hub.Packages) bool { return p.Wanted.Layer == want.Layer }) {
 			continue
 		}
+		if s.isCostlyGuess(ctx, site, &want, maxDoubtfulBytes) {
+			continue
+		}
 
 		set, err := s.set(ctx, site, &want)
 		if err != nil && len(want.Lacks) > 0 {
@@ -216,6 +219,26 @@ func (s *Server) ForHub(ctx context.Context, site string, q *hub.Query) ([]hub.P
 		list = append(list, hub.Packages{Wanted: want, Set: set})
 	}
 	return list, nil
+}
+
+// maxDoubtfulBytes is the largest size of installed programs that a hub gets although the site's hosts may have their own.
+const maxDoubtfulBytes = 10 << 20
+
+// isCostlyGuess reports whether a hub asks for more than limit bytes of installed programs that the site's setup or the
+// job itself may provide. Those are sent only when a pilot lacks them.
+func (s *Server) isCostlyGuess(ctx context.Context, site string, want *wire.PackagesWanted, limit int64) bool {
+	layers := s.cfg.Job.Packages.UsedAt(site)
+	layer := layers.Fallbacks().Named(want.Layer)
+	if layer == nil || len(layer.Needs.Installed) == 0 {
+		return false
+	}
+	hasSetup := func(other *sites.Site) bool { return other.Name == site && len(other.Setup) > 0 }
+	mayBeProvided := layer.Needs.Lenient || len(layers.ToInstall()) > 0 || slices.ContainsFunc(s.cfg.Sites, hasSetup)
+	if !mayBeProvided {
+		return false
+	}
+	set, err := s.prepareLayer(ctx, layer, want.Platform, want.Lacks)
+	return err != nil || set.Bytes > limit
 }
 
 // likelyFallbacks returns those of a hub's guesses that are worth sending before a pilot has requested them. The site must

@@ -2,10 +2,14 @@ package packages
 
 import (
 	"net/url"
+	"path/filepath"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -67,6 +71,37 @@ site.lab = {url = "ssh://gateway", hosts = ["a", "b"]}
 	for site, want := range map[string]int{"das": 1, "modules": 0, "lab": 0} {
 		if got := s.likelyFallbacks(site, guesses); len(got) != want {
 			t.Errorf("site %s: got %v, want %d fallbacks", site, got, want)
+		}
+	}
+}
+
+// A hub gets no large program that the site's setup may provide.
+func TestCostlyGuess(t *testing.T) {
+	skip.UnlessLinux(t, "only programs for Linux are sent")
+	t.Setenv("PATH", "/usr/bin")
+	list, err := software.FindFallbacks(software.FallbackOptions{
+		Calls:      command.Literal(t.TempDir(), []string{"factor"}, true).Calls(),
+		Runtime:    "command",
+		Cache:      filepath.Join(t.TempDir(), "cache"),
+		WorkerPath: func(string) (string, bool) { return "", false },
+	})
+	if err != nil || len(list) == 0 {
+		t.Skipf("needs the program factor: %v", err)
+	}
+	s := NewServer(Config{
+		Job:   &workload.Job{Packages: list},
+		Sites: []*sites.Site{{Name: "plain"}, {Name: "modules", Setup: []string{"module load tools"}}},
+		Emit:  func(record.EventData) {},
+	})
+
+	want := &wire.PackagesWanted{Layer: list[0].Name, Platform: software.LocalPlatform(), Lacks: []string{"bin/factor"}}
+	for _, c := range []struct {
+		site   string
+		limit  int64
+		costly bool
+	}{{"modules", 1, true}, {"modules", maxDoubtfulBytes, false}, {"plain", 1, false}} {
+		if got := s.isCostlyGuess(t.Context(), c.site, want, c.limit); got != c.costly {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

@@ -293,7 +293,8 @@ func (a *Args) path(word string, kind placeKind) (to string, ok bool) {
 	isNewInTop := !isHere && filepath.Dir(file) == "/"
 	if !inside {
 		real, _ := located(file) // cannot fail: file is absolute
-		if isShared(real) || isNewInTop {
+		isSentProgram := isSystem(real) && a.files.isInput(file) && IsExecutable(file)
+		if (isShared(real) && !isSentProgram) || isNewInTop {
 			return word, true
 		}
 	}

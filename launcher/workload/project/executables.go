@@ -2,6 +2,7 @@ package project
 
 import (
 	"io/fs"
+	"os"
 	"path/filepath"
 )
 
@@ -31,8 +32,15 @@ func (p *Project) Executables(inputs []string) []string {
 
 // recordExecutable records a file that is sent, if it may be a compiled program.
 func (c *Contents) recordExecutable(file string, info fs.FileInfo) {
-	isExecutable := info.Mode().IsRegular() && info.Mode()&0o111 != 0
-	if isExecutable && len(c.executables) < maxExecutables && !IsSource(info.Name()) {
+	if isExecutable(info) && len(c.executables) < maxExecutables && !IsSource(info.Name()) {
 		c.executables = append(c.executables, file)
 	}
 }
+
+// IsExecutable reports whether a path leads to a file that can be started as a program.
+func IsExecutable(file string) bool {
+	info, err := os.Stat(file)
+	return err == nil && isExecutable(info)
+}
+
+func isExecutable(info fs.FileInfo) bool { return info.Mode().IsRegular() && info.Mode()&0o111 != 0 }

@@ -35,6 +35,9 @@ const UnpackCommand = "unpack"
 // LibraryDir is the directory in [Tree] in which a fallback layer installs shared libraries.
 const LibraryDir = "lib"
 
+// LibrariesBeside is the name of the directory or link, beside a compiled program, with the libraries from the launcher.
+const LibrariesBeside = ".zorilla-libraries"
+
 // maxSteps limits the steps of a recipe.
 const maxSteps = 64
 

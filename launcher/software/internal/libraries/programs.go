@@ -1,5 +1,5 @@
 // Package libraries finds the shared libraries that compiled programs and modules need, and sends those that a
-// host lacks.
+// host lacks. It does the same for the distribution's programs that a command starts; see [Installed].
 package libraries
 
 import (
@@ -89,7 +89,7 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 			continue // a copy from this machine would hide the library that the worker builds
 		}
 		needs.Libraries = append(needs.Libraries, f.Binary)
-		s.Libraries = append(s.Libraries, Library{Name: f.Name, Path: f.Path, Own: f.Own, Stamp: localfs.Stamp(f.Path)})
+		s.Libraries = append(s.Libraries, libraryOf(f))
 	}
 
 	if needs.Validate() != nil || needs.Size() > wire.MaxProgram/2 {
@@ -223,6 +223,15 @@ func compiledPrograms(o *source.FallbackOptions) (programs []*native.File, libra
 			}
 		}
 	}
+
+	for _, path := range o.InputPrograms {
+		f := compiledProgram(o, path)
+		isKnown := func(other *native.File) bool { return other.Name == f.Name }
+		if f != nil && !slices.ContainsFunc(programs, isKnown) && len(programs) < wire.MaxBinaries {
+			f.Optional = filepath.Base(path) != o.Calls[0].Words[0]
+			programs = append(programs, f)
+		}
+	}
 	return programs, libraryPath
 }
 
@@ -293,23 +302,32 @@ func (s *Source) Plan(w *source.Plan) error {
 
 	var size int64
 	for _, name := range names {
-		i := slices.IndexFunc(s.Libraries, func(l Library) bool { return l.Name == name })
+		i := indexOf(s.Libraries, name)
 		if i < 0 {
 			return fmt.Errorf("the job has no library %.64q", name)
 		}
-
-		n, _ := localfs.Size(s.Libraries[i].Path) // the copy reports an error
-		size += n
-		w.Later(source.Size{Bytes: n}, func() error {
-			copied, err := copyLibrary(w.Cache, s.Libraries[i])
-			w.Add(copied, install.LibraryDir+"/"+name)
-			return err
-		})
+		size += addCopy(w, s.Libraries[i], install.LibraryDir+"/"+name)
 	}
 
 	w.AddSteps(install.Step{Argv: []string{"mv", install.LibraryDir, install.Tree}})
 	w.Set.Note = fmt.Sprintf("sending shared libraries: %s (%s)", strings.Join(names, ", "), bytesize.Format(size))
 	return nil
+}
+
+// indexOf returns the position of the named file in list, or -1.
+func indexOf(list []Library, name string) int {
+	return slices.IndexFunc(list, func(l Library) bool { return l.Name == name })
+}
+
+// addCopy adds a file to the set as dst, and returns its size.
+func addCopy(w *source.Plan, l Library, dst string) int64 {
+	size, _ := localfs.Size(l.Path) // the copy reports an error
+	w.Later(source.Size{Bytes: size}, func() error {
+		copied, err := copyLibrary(w.Cache, l)
+		w.Add(copied, dst)
+		return err
+	})
+	return size
 }
 
 // copyLibrary copies a library into the cache, so that a later build does not affect a running job. It returns

@@ -8,15 +8,18 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// FallbackOptions describe the command whose hosts may lack Java, Apptainer or shared libraries.
+// FallbackOptions describe the command whose hosts may lack Java, Apptainer, programs or shared libraries.
 type FallbackOptions struct {
-	Calls       []command.Call // the command itself, followed by the commands that it may run
+	Calls       command.Calls  // the command itself, followed by the commands that it may run
 	Runtime     string         // the value of --runtime
 	Dir         string         // absolute path of the command's directory
 	Root        string         // absolute path of the project; empty if there is none
 	LibraryPath string         // the value of LD_LIBRARY_PATH
 	Executables []string       // local paths of executable files that are sent; a script may start any of them
 	Cache       string         // cache directory; empty means the user's default
+	Typed       string         // the command's program as the user typed it; may be empty
+	// InputPrograms lists the local paths of the programs that --input puts on the workers' PATH.
+	InputPrograms []string
 	// Untrusted limits the programs and shared libraries that the project can choose; see [Options.Untrusted].
 	Untrusted project.Boundary
 	// Local is set if all workers run on this machine, with the environment of this process.

@@ -66,7 +66,7 @@ func (h *Host) Check(needs *wire.Needs) (Verdict, error) {
 			origin = filepath.Dir(path)
 		}
 
-		c := &check{Host: h, needs: needs, program: program, seen: make(map[string]bool), visited: make(map[*File]bool)}
+		c := h.newCheck(needs, program)
 		err := c.run(origin)
 		if err != nil && program.Optional {
 			continue
@@ -97,6 +97,10 @@ type check struct {
 	seen    map[string]bool // the libraries that are sent or are among the job's files
 	visited map[*File]bool  // the host's libraries whose imports are checked
 	queue   []importer      // the binaries whose imports are not checked yet
+}
+
+func (h *Host) newCheck(needs *wire.Needs, program *wire.Binary) *check {
+	return &check{Host: h, needs: needs, program: program, seen: make(map[string]bool), visited: make(map[*File]bool)}
 }
 
 // Hints for a host that cannot run a program.

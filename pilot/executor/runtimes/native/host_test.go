@@ -141,3 +141,23 @@ func TestOldGlibcIsNamedByItsRelease(t *testing.T) {
 		t.Errorf("got error %v, want one that names the release 2.31", err)
 	}
 }
+
+// A host gets only the programs that it lacks and can run, with only the libraries that it lacks for those.
+func TestCheckInstalled(t *testing.T) {
+	needs := &wire.Needs{
+		Installed: []wire.Installed{
+			{Binary: describe("own", "libown.so")},
+			{Binary: describe("sent", "libblas.so.3", "libhts.so", "libmpi.so.12")},
+			{Binary: describe("new", "libnew.so", "libc.so.6@GLIBC_2.34")},
+		},
+		Libraries: []wire.Binary{describe("libown.so"), describe("libblas.so.3"), describe("libhts.so"), describe("libnew.so")},
+	}
+	v := oldHost().CheckInstalled(needs, func(name string) bool { return name == "own" })
+
+	if got := strings.Join(v.Lacks, " "); got != "bin/sent libhts.so" || len(v.Sent) != 1 || !v.UsesPackages {
+		t.Errorf("got %+v", v)
+	}
+	if len(v.Unfit) != 1 || !errors.Is(v.Unfit[0].Err, ErrGlibc) {
+		t.Errorf("the unfit programs are %+v", v.Unfit)
+	}
+}
