@@ -46,6 +46,48 @@ func TestFindJava(t *testing.T) {
 	}
 }
 
+// A script gets a runtime however it starts Java, but not because it mentions Java.
+func TestFindJavaOfScript(t *testing.T) {
+	for _, c := range []struct {
+		name, text string
+		want       bool
+	}{
+		{"run.sh", "JAVA=java\nif [ -n \"$JAVA_HOME\" ]; then JAVA=$JAVA_HOME/bin/java; fi\n$JAVA Main", true},
+		{"run.sh", "J=$(which java)\necho start; exec \"$J\" Main", true},
+		{"run.sh", "${JAVA:-java} Main", true},
+		{"run.sh", "export JAVA_OPTS=-Xmx1g\nspark-submit x", true},
+		{"run.py", "subprocess.run(['java', '-jar', app])", true},
+		{"Makefile", "J := $(shell which java)\nall:\n\t$(J) Main", true},
+		{"run.sh", "# needs no java\necho no java; $SIM", false},
+		{"run.sh", "$SIM Main.java src/main/java/a", false},
+		{"run.sh", "./bench --lang java", false},
+		{"run.sh", "/opt/site/bin/java -jar app.jar", false},
+		{"run.py", "languages = ['java', 'go']", false},
+		{"Makefile", "all:\n\t./sim\nother:\n\tjava -jar app.jar", false},
+	} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, c.name), []byte(c.text+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		words := map[string][]string{"run.sh": {"sh", c.name}, "run.py": {"python3", c.name}, "Makefile": {"make"}}[c.name]
+		cmd, err := command.Read(dir, words)
+		if err != nil {
+			t.Fatal(err)
+		}
+		list, err := FindFallbacks(FallbackOptions{
+			Calls:   cmd.Calls(),
+			Scripts: cmd.ScriptsIn(dir).Run,
+			Runtime: "command",
+			Dir:     dir,
+			Cache:   filepath.Join(dir, "cache"),
+			Local:   true,
+		})
+		if err != nil || list.HasFallbackFor("java") != c.want {
+			t.Errorf("%q: got %v, %v", c.text, list, err)
+		}
+	}
+}
+
 func TestFindApptainer(t *testing.T) {
 	dir := t.TempDir()
 	for line, want := range map[string]*wire.Needs{

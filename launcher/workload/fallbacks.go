@@ -42,6 +42,7 @@ func (r *resolver) addFallbacks() error {
 		WorkerPath:  j.workerPath,
 		Local:       r.target.SamePath,
 		Warn:        func(text string) { j.Warnings = append(j.Warnings, text) },
+		Scripts:     j.Scripts.Run,
 		Typed:       j.Name,
 
 		InputPrograms: inputPrograms,

@@ -123,21 +123,7 @@ func (r *resolver) findProject() error {
 // sendJavaFilesOfScripts sends the files that the project's scripts and makefiles need in order to start Java. A start
 // script gets its application, and any other script gets the jars and classes of the project's build.
 func (r *resolver) sendJavaFilesOfScripts(p *project.Project) {
-	isJava := func(name string) bool { return name == "java" }
-	var scripts []string
-	for _, call := range r.calls {
-		if call.Script != "" && call.Command(isJava) != nil {
-			scripts = append(scripts, project.Real(call.Script))
-		}
-	}
-	scripts = slices.Compact(scripts)
-	for _, script := range r.job.Scripts.Run {
-		if command.MentionsJava(script) {
-			scripts = append(scripts, script)
-		}
-	}
-
-	for _, script := range scripts {
+	for _, script := range r.calls.JavaScripts(r.job.Scripts.Run) {
 		isOfProjectItself := filepath.Dir(filepath.Dir(script)) == p.Root
 		switch {
 		case !disk.IsInside(p.Root, script): // a typed script has brought its files, and any other is the host's own

@@ -36,12 +36,6 @@ func ApplicationJars(file string) []string {
 	return jars
 }
 
-// javaWord matches the name of Java's launcher in a script, also in a variable such as JAVA_HOME or JAVACMD.
-var javaWord = lazyregexp.New(`\b(java\b|JAVA)`)
-
-// MentionsJava reports whether a script may start Java.
-func MentionsJava(script string) bool { return javaWord.MatchString(ScriptText(script)) }
-
 // The options of java and javac whose value is the next argument.
 var (
 	javaPathOptions = strings.Fields("-cp -classpath --class-path -p --module-path --upgrade-module-path --patch-module -sourcepath -processorpath")

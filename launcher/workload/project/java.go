@@ -88,7 +88,7 @@ func (s *Selection) sendApplication(script string) {
 	dir := filepath.Dir(filepath.Dir(script))
 	isHidden := strings.HasPrefix(filepath.Base(dir), ".") || s.local.isRestricted(dir)
 	if isHidden || isShared(Real(dir)) || in(Real(dir), s.loc.Root) {
-		if command.MentionsJava(script) {
+		if command.StartsJava(script) {
 			for _, jar := range jars {
 				s.sendJar(jar)
 			}

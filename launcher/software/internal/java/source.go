@@ -37,41 +37,78 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 		return userJava(), &wire.Needs{Java: 1} // the job's program has the release that the jar needs
 	}
 
-	var s *Source
-	needs := &wire.Needs{Lenient: true}
-	for _, call := range o.Calls {
-		i := slices.IndexFunc(call.Words, func(word string) bool { return word == "java" || word == "javac" || word == "bin/java" })
-		ownJars := applicationJars(o, call)
-		if (i < 0 || !call.Starts(i)) && len(ownJars) == 0 {
-			continue
-		}
-		if s == nil {
-			s = userJava()
-		}
-
-		release := 1
-		for _, jar := range ownJars {
-			release = max(release, jarRelease(jar, isOrdinaryClass))
-		}
-		if len(ownJars) == 0 {
-			release = releaseOf(o, call, call.Words[i+1:], s.Java)
-		}
-		needs.Java = max(needs.Java, uint32(release))
-		needs.Lenient = needs.Lenient && call.Conditional
+	starts := slices.Concat(namedStarts(o), scriptStarts(o))
+	if len(starts) == 0 {
+		return nil, nil
 	}
 
-	if s == nil {
-		return nil, nil
+	s := userJava()
+	needs := &wire.Needs{Lenient: true}
+	for _, start := range starts {
+		needs.Java = max(needs.Java, uint32(start.release(o, s.Java)))
+		needs.Lenient = needs.Lenient && start.isUncertain
 	}
 	needs.Lenient = needs.Lenient || o.MayRun(source.EnvironmentChanger.MatchString)
 	return s, needs
+}
+
+// A start is a place at which the command starts Java.
+type start struct {
+	call        command.Call
+	args        []string // the arguments of Java, as far as they are known
+	jars        []string // the jars of the application, if the call runs its start script
+	isUncertain bool
+}
+
+// release returns the oldest release that the start needs. Java is the path of the user's java.
+func (s start) release(o *source.FallbackOptions, java string) int {
+	release := 1
+	for _, jar := range s.jars {
+		release = max(release, jarRelease(jar, isOrdinaryClass))
+	}
+	if len(s.args) > 0 {
+		release = releaseOf(o, s.call, s.args, java)
+	}
+	return release
+}
+
+// namedStarts returns the calls of java and javac, and those of an application's start script.
+func namedStarts(o *source.FallbackOptions) (starts []start) {
+	for _, call := range o.Calls {
+		i := slices.IndexFunc(call.Words, func(word string) bool { return word == "java" || word == "javac" || word == "bin/java" })
+		if jars := applicationJars(o, call); len(jars) > 0 {
+			starts = append(starts, start{call: call, jars: jars, isUncertain: call.Conditional})
+		} else if i >= 0 && call.Starts(i) {
+			starts = append(starts, start{call: call, args: call.Words[i+1:], isUncertain: call.Conditional})
+		}
+	}
+	return starts
+}
+
+// scriptStarts returns the starts in the scripts that run Java without naming it in a call, as through a variable.
+func scriptStarts(o *source.FallbackOptions) (starts []start) {
+	byScript := o.Calls.ByScript()
+	for _, script := range o.Calls.JavaScripts(o.Scripts) {
+		calls := byScript[script]
+		for _, call := range calls {
+			if i := slices.Index(call.Words, ""); i >= 0 && call.Starts(i) {
+				starts = append(starts, start{call: call, args: call.Words[i+1:], isUncertain: true})
+			}
+		}
+
+		// A call that names Java is among the named starts, unless its path selects the host's own installation.
+		if !slices.ContainsFunc(calls, func(c command.Call) bool { return c.Java() != nil }) {
+			starts = append(starts, start{isUncertain: true})
+		}
+	}
+	return starts
 }
 
 // applicationJars returns the jars of the Java application whose start script a call runs, or nil for any other call.
 func applicationJars(o *source.FallbackOptions, call command.Call) []string {
 	script := o.File(call, call.Words[0])
 	jars := command.ApplicationJars(script)
-	if jars == nil || !command.MentionsJava(script) {
+	if jars == nil || !command.StartsJava(script) {
 		return nil
 	}
 	return slices.DeleteFunc(jars, func(jar string) bool { return o.File(call, jar) == "" })

@@ -10,14 +10,15 @@ import (
 
 // FallbackOptions describe the command whose hosts may lack Java, Apptainer, programs or shared libraries.
 type FallbackOptions struct {
-	Calls       command.Calls  // the command itself, followed by the commands that it may run
-	Runtime     string         // the value of --runtime
-	Dir         string         // absolute path of the command's directory
-	Root        string         // absolute path of the project; empty if there is none
-	LibraryPath string         // the value of LD_LIBRARY_PATH
-	Executables []string       // local paths of executable files that are sent; a script may start any of them
-	Cache       string         // cache directory; empty means the user's default
-	Typed       string         // the command's program as the user typed it; may be empty
+	Calls       command.Calls // the command itself, followed by the commands that it may run
+	Runtime     string        // the value of --runtime
+	Dir         string        // absolute path of the command's directory
+	Root        string        // absolute path of the project; empty if there is none
+	LibraryPath string        // the value of LD_LIBRARY_PATH
+	Executables []string      // local paths of executable files that are sent; a script may start any of them
+	Cache       string        // cache directory; empty means the user's default
+	Scripts     []string      // the paths, without symbolic links, of the scripts and makefiles that the command runs
+	Typed       string        // the command's program as the user typed it; may be empty
 	// InputPrograms lists the local paths of the programs that --input puts on the workers' PATH.
 	InputPrograms []string
 	// Untrusted limits the programs and shared libraries that the project can choose; see [Options.Untrusted].
