@@ -288,6 +288,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Memory:           want.Memory,
 		Walltime:         want.Walltime,
 		Once:             want.Once,
+		Ranks:            uint32(want.Ranks),
 		Network:          network(want, j.cfg.Sites),
 		ReversePorts:     j.gateway.reversePorts(j.session.NodeID()),
 		Channel:          want.Channel != "",

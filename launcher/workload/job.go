@@ -57,6 +57,8 @@ type Job struct {
 	Script *jobscript.Script
 	// Once is set if only worker 0 runs the program, which starts processes in the other workers.
 	Once *wire.Once
+	// Ranks is [wire.Program.Ranks].
+	Ranks int
 
 	// Sweep lists the tasks. If it is nil, each worker runs the program once. App and Args
 	// contain the placeholders for the values of a task.

@@ -124,6 +124,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 	if spec.Batch != nil {
 		err := r.resolveBatch()
 		r.decideGuests()
+		r.job.Ranks = ranksPerWorker(r.job, r.calls)
 		return r.job, err
 	}
 
@@ -179,6 +180,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 
 	r.adoptSessionSize()
 	r.decideGuests()
+	r.job.Ranks = ranksPerWorker(r.job, r.calls)
 
 	if spec.Pool != nil {
 		r.resolvePool()

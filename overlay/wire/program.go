@@ -111,6 +111,8 @@ type Program struct {
 	Stale []string `cbor:"146,keyasint,omitempty"`
 	// Cores is the number of cores that the user has requested for each worker. Zero means one slot.
 	Cores uint32 `cbor:"83,keyasint,omitempty"`
+	// Ranks is the number of MPI processes that share the cores of one worker or task. Zero means that there are none.
+	Ranks uint32 `cbor:"171,keyasint,omitempty"`
 	// PerGPU is the number of workers that share one GPU, if each has a fraction of one. Otherwise it is zero.
 	PerGPU int `cbor:"121,keyasint,omitempty"`
 	// Memory is how many bytes a worker may use. Zero means the share of its slots.

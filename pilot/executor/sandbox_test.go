@@ -46,7 +46,7 @@ var guestFields = map[string]string{
 	"it has an effect only in a network namespace":                          "Program.Channel ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
 	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
 	"only the offered resources can be reserved":                            "Program.GPUs Program.PerGPU Script.Exclusive",
-	"it names no file, program or address": `Program.Java Program.ResumeBelow Program.Swarm Program.Size Program.Locale Program.Cores Program.UsesGit Program.UsesPythonPath
+	"it names no file, program or address": `Program.Java Program.ResumeBelow Program.Swarm Program.Size Program.Locale Program.Cores Program.Ranks Program.UsesGit Program.UsesPythonPath
 		Program.InPlace Program.PipedStdin Program.MayRenameDir Program.Memory WorkerOptions.MaxMemory Program.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
 		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers Grant.Generation From.Used From.Retries Batch.Seq
 		Batch.Attempt Batch.Ranges Batch.Recall Batch.First Batch.Resume Recipe.Image Step.Lacks Script.Cores Script.Processes Script.PerHost

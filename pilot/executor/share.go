@@ -86,6 +86,9 @@ func shareOf(w workerSettings, l *launch) runtimes.Share {
 	case p.Once != nil: // mpirun binds each rank to one core
 		share.Cores = max(1, int(p.Cores))
 	}
+	if p.Ranks > 1 {
+		share.Cores = max(1, int(int64(share.Cores)/int64(p.Ranks)))
+	}
 	return share
 }
 

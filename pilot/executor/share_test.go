@@ -28,6 +28,8 @@ func TestFitToShare(t *testing.T) {
 		"cores":          {kindWorker, 1, wire.Program{Cores: 3}, "", [3]string{"3", heap, processors + "3"}},
 		"task":           {kindSweep, 1, wire.Program{}, "", [3]string{"4", heap, processors + "4"}},
 		"rank":           {kindWorker, 2, wire.Program{Once: &wire.Once{}}, "", [3]string{"1", heap, processors + "1"}},
+		"task of MPI":    {kindSweep, 1, wire.Program{Cores: 7, Ranks: 2}, "", [3]string{"3", heap, processors + "3"}},
+		"many ranks":     {kindSweep, 1, wire.Program{Cores: 2, Ranks: 8}, "", [3]string{"1", heap, processors + "1"}},
 		"jar":            {kindSweep, 1, wire.Program{Runtime: "jvm"}, "", [3]string{"4", "", ""}},
 		"script of MPI":  {kindWorker, 1, wire.Program{Cores: 4, Script: &wire.Script{Processes: 4}}, "", [3]string{}},
 		"user's sizes":   {kindSweep, 1, wire.Program{}, "OMP_NUM_THREADS=7 JDK_JAVA_OPTIONS=-Xmx1g", [3]string{"7", "", processors + "4 -Xmx1g"}},

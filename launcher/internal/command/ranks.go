@@ -18,19 +18,28 @@ type MPILaunch struct {
 // its shell scripts. It returns the zero value if no call states a number of processes.
 func (c *Command) MPILaunch() MPILaunch {
 	var largest MPILaunch
-	for _, call := range c.Calls().Unconditional() {
-		for _, program := range call.Programs() {
-			if !slices.Contains(mpiStarters, filepath.Base(program)) {
-				continue
-			}
-			launch := ParseMPILaunch(call.Words[slices.Index(call.Words, program):])
-			if launch.Ranks > largest.Ranks {
-				largest = launch
-			}
-			break
+	for _, launch := range c.Calls().Unconditional().MPILaunches() {
+		if launch.Ranks > largest.Ranks {
+			largest = launch
 		}
 	}
 	return largest
+}
+
+// MPILaunches returns the calls of mpirun, except those without a program, such as mpirun --version.
+func (calls Calls) MPILaunches() (launches []MPILaunch) {
+	for _, call := range calls {
+		programs := call.Programs()
+		i := slices.IndexFunc(programs, func(program string) bool { return slices.Contains(mpiStarters, filepath.Base(program)) })
+		if i < 0 {
+			continue
+		}
+		words := call.Words[slices.Index(call.Words, programs[i]):]
+		if slices.ContainsFunc(words[1:], func(word string) bool { return !strings.HasPrefix(word, "-") }) {
+			launches = append(launches, ParseMPILaunch(words))
+		}
+	}
+	return launches
 }
 
 // Options of mpirun and mpiexec in Open MPI, MPICH and Intel MPI, without their leading dashes.
