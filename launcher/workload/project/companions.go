@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
 // indexExtensions are the extensions of index files, which programs open next to a file that they were given.
@@ -35,6 +37,9 @@ func (i *inspector) companions(file string) (list []string) {
 	info, err := os.Stat(file)
 	isPrefix := err != nil
 	if !isPrefix && info.IsDir() {
+		return nil
+	}
+	if !isPrefix && command.IsJarName(file) { // the caches of build tools have checksums beside their jars
 		return nil
 	}
 

@@ -223,3 +223,21 @@ func (i *inspector) isClassDir(dir string) (found bool) {
 	})
 	return found
 }
+
+// javaBuildFiles lists the build files of Maven, sbt, Leiningen and Gradle, by the directory that the tool fills.
+var javaBuildFiles = map[string][]string{
+	"target": {"pom.xml", "build.sbt", "project.clj"},
+	"build":  {"build.gradle", "build.gradle.kts"},
+}
+
+// isOfJavaBuild reports whether an entry is below the output directory of a Java build tool. Most files there are
+// intermediate, and those that Java loads are found through the command.
+func (w *walker) isOfJavaBuild(at string) bool {
+	for dir := parent(at); dir != ""; dir = parent(dir) {
+		isBeside := func(name string) bool { return w.files.local.hasEntry(w.loc.localPath(parent(dir)), name) }
+		if slices.ContainsFunc(javaBuildFiles[path.Base(dir)], isBeside) {
+			return true
+		}
+	}
+	return false
+}

@@ -56,7 +56,7 @@ var (
 	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|idea|vscode|DS_Store|coverage|gitignore|Rhistory|Rproj\.user|` +
 		`gradle|bsp|bloop|metals|cpcache|lein-[a-z-]+|nrepl-port)|Thumbs\.db)$|\.(o|pyc|swp|egg-info)$|~$`)
 	// generated matches the names of generated files and directories that some programs need.
-	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|bak|s?mod)$`)
+	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|java|bak|s?mod)$`)
 )
 
 // recordOmitted records an entry of the directory dir that is not sent, for [Contents.Omitted]. List is its content if
@@ -92,7 +92,7 @@ func (w *walker) classifyOmitted(dir, at string, d fs.DirEntry, r *rules) omitte
 	e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
 	name := d.Name()
 	isDotenv := strings.HasPrefix(name, ".env")
-	isGenerated := generated.MatchString(name)
+	isGenerated := generated.MatchString(name) || w.isOfJavaBuild(at)
 
 	// Nearly everything is left out of a directory with many projects, such as the home directory, and of a build
 	// directory whose jars are sent.

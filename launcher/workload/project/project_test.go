@@ -415,6 +415,44 @@ func TestBuiltJars(t *testing.T) {
 	}
 }
 
+// The other files of a Java build, and the checksums beside a jar, are not worth a message.
+func TestJavaBuildIsQuiet(t *testing.T) {
+	for build, dir := range map[string]string{"pom.xml": "target", "build.sbt": "target", "build.gradle.kts": "build", "other.txt": "target"} {
+		t.Run(build, func(t *testing.T) {
+			top := tree(t, "p", "p/.git/HEAD", "p/.gitignore="+dir+"\nVersion.java", "p/m/"+build, "p/m/Version.java", "p/m/"+dir+"/app.jar=PK\x03\x04",
+				"p/m/"+dir+"/status/files.lst", "home/.cache/x/dep.jar=PK\x03\x04", "home/.cache/x/dep.jar.sha1")
+			classPath := "m/" + dir + "/app.jar" + string(filepath.ListSeparator) + filepath.Join(top, "home/.cache/x/dep.jar")
+			p, _ := begin(t, project.Options{ReadsDir: true}, "", classPath)
+			files := strings.Join(workerFiles(t, p), " ")
+
+			omitted, _ := p.Contents.Omitted()
+			if (omitted != "") != (build == "other.txt") {
+				t.Errorf("the omitted files are %q", omitted)
+			}
+			if warnings := p.Contents.Warnings(); len(warnings) > 0 || strings.Contains(files, "sha1") {
+				t.Errorf("got the files %s and the warnings %q", files, warnings)
+			}
+		})
+	}
+}
+
+// A directory of classes has as little effect on the limits as a jar.
+func TestClassesHaveNoLimit(t *testing.T) {
+	for build, wantErr := range map[string]bool{"pom.xml": false, "other.txt": true} {
+		t.Run(build, func(t *testing.T) {
+			skip.UnlessLinux(t, "needs sparse files")
+			tree(t, "p", "p/"+build, "p/target/classes/data")
+			if err := os.Truncate("target/classes/data", 2<<30); err != nil {
+				t.Fatal(err)
+			}
+			p, _ := begin(t, project.Options{ReadsDir: true}, "", "target/classes")
+			if err := p.Scan(); (err != nil) != wantErr {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
 // Typing the path of a start script does not open its directory to a sandbox.
 func TestSandboxGetsNoApplication(t *testing.T) {
 	skip.UnlessUnix(t, "start scripts are for Unix")

@@ -359,7 +359,8 @@ func (w *walker) file(path, at string, d fs.DirEntry, mode sendMode) error {
 	// The size limits do not apply to results, so that one run cannot make the next one fail.
 	// See TestPlacedFilesAreSent.
 	isResult := isPlaced || mode == sendResults
-	isExempt := isResult || isNamed || w.files.all || w.files.needed[at] // the last have a limit of their own
+	isLoaded := w.isOfJavaBuild(at) && (w.files.withJars || w.files.commonAbove(at) != "") // as if the classes were in a jar
+	isExempt := isResult || isNamed || isLoaded || w.files.all || w.files.needed[at]       // the last have a limit of their own
 	return w.found.tally.file(at, info, isExempt)
 }
 
