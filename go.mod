@@ -24,7 +24,6 @@ require (
 	github.com/hashicorp/go-retryablehttp v0.7.8
 	github.com/hashicorp/yamux v0.1.2
 	github.com/jdx/go-netrc v1.0.0
-	github.com/kevinburke/ssh_config v1.6.0
 	github.com/klauspost/compress v1.21.1
 	github.com/mailru/easyjson v0.9.2
 	github.com/moby/sys/mountinfo v0.8.0

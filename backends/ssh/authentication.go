@@ -31,6 +31,7 @@ type authentication struct {
 
 	keyIndex    int      // index of the next key
 	tried       []string // the outcome for each key
+	skipped     []string // why the configuration rules out certain keys
 	allowed     []string // methods that the server would accept
 	partial     bool     // the server accepted one authentication method and requires another
 	signed      *key     // the key that signed last; nil if none has
@@ -50,12 +51,29 @@ func (a *authentication) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, err
 	if a.stopped != nil {
 		return nil, a.stopped
 	}
-	if slices.Contains(c.AllowedMethods, "publickey") {
-		if method := a.nextKey(); method != nil {
+	a.advance(len(c.PartialSuccessMethods))
+
+	for _, name := range methods(a.ring.config) {
+		var method gossh.AuthMethod
+		switch {
+		case !slices.Contains(c.AllowedMethods, name): // the server does not accept it now
+		case name == "publickey":
+			method = a.nextKey()
+		default:
+			method = a.factor(name)
+		}
+		if method != nil {
 			return method, nil
 		}
 	}
-	return a.factor(c)
+	return nil, nil
+}
+
+// excluded returns the supported methods that the server would accept, but that the configuration does not allow.
+func (a *authentication) excluded() []string {
+	return slices.DeleteFunc(strings.Split(defaultMethods, ","), func(name string) bool {
+		return !slices.Contains(a.allowed, name) || slices.Contains(methods(a.ring.config), name)
+	})
 }
 
 // nextKey returns a method that offers the next key, or nil if all keys have been offered.
@@ -74,11 +92,22 @@ func (a *authentication) nextKey() gossh.AuthMethod {
 			}
 			pub = signer.PublicKey()
 		}
+
+		algorithms := signatureAlgorithms(a.ring.config, "pubkeyacceptedalgorithms", pub)
+		if len(algorithms) == 0 {
+			a.skipped = append(a.skipped, k.name+" is excluded by PubkeyAcceptedAlgorithms in the ssh configuration")
+			continue
+		}
+		if err := checkRSASize(a.ring.config, pub); err != nil {
+			a.skipped = append(a.skipped, k.name+": "+err.Error())
+			continue
+		}
+
 		if hasExpired(pub) {
 			a.expired = k
 		}
 		a.tried = append(a.tried, fmt.Sprintf("%s (%s %s)", k.name, pub.Type(), gossh.FingerprintSHA256(pub)))
-		return gossh.PublicKeys(&offer{a, k, pub, len(a.tried) - 1})
+		return gossh.PublicKeys(&offer{t: a, k: k, pub: pub, algorithms: algorithms, at: len(a.tried) - 1})
 	}
 	return nil
 }
@@ -93,11 +122,14 @@ func hasExpired(pub gossh.PublicKey) bool {
 // An offer is a key that is being offered to a server. It signs only after the server has accepted the
 // key, so the user is prompted only for the passphrase of a useful key.
 type offer struct {
-	t   *authentication
-	k   *key
-	pub gossh.PublicKey
-	at  int // index in t.tried
+	t          *authentication
+	k          *key
+	pub        gossh.PublicKey
+	algorithms []string // the signature algorithms that the configuration allows
+	at         int      // index in t.tried
 }
+
+func (o *offer) Algorithms() []string { return o.algorithms }
 
 func (o *offer) PublicKey() gossh.PublicKey { return o.pub }
 
@@ -151,6 +183,7 @@ func (a *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	const tooMany = "offer fewer keys: add ?identity=/PATH to the URL, or set IdentityFile and `IdentitiesOnly yes` in ~/.ssh/config"
 	key := "check that " + a.server.user + " is your user name on the host, and that one of these keys is in ~/.ssh/authorized_keys there"
 	refusesKeys := !slices.Contains(a.allowed, "publickey") && len(a.allowed) > 0
+	keysDoNotHelp := a.partial || len(a.tried)+len(a.skipped) == 0
 	switch {
 	case strings.Contains(text, "ssh: disconnect"):
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: %s: %w", at, tried, err))
@@ -158,12 +191,17 @@ func (a *authentication) failure(ctx context.Context, timedOut bool, err error) 
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: the connection was closed after %d keys: %s: %w", at, len(a.tried), tried, err))
 	case broken(err) || (!strings.Contains(text, "unable to authenticate") && len(a.allowed) == 0):
 		return problem(gat.Transient, "check the user name, or try again later", fmt.Errorf("%s: the connection was closed: %s: %w", at, tried, err))
+	case len(a.excluded()) > 0 && keysDoNotHelp:
+		return problem(gat.Denied, "check PreferredAuthentications, PasswordAuthentication, KbdInteractiveAuthentication, NumberOfPasswordPrompts and BatchMode in ~/.ssh/config",
+			fmt.Errorf("%s: the ssh configuration disables the methods that the server accepts: %s", at, strings.Join(a.excluded(), ", ")))
 	case a.partial:
 		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepted a key, but also requires an unsupported method: %s", at, strings.Join(a.allowed, ", ")))
 	case len(a.tried) == 0 && refusesKeys:
 		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(a.allowed, ", ")))
+	case strings.Contains(text, "no common public key signature algorithm"):
+		key = "the server accepts RSA keys only with SHA-1; to allow that, add `Host " + a.ring.config.Alias + "` and `PubkeyAcceptedAlgorithms +ssh-rsa` to ~/.ssh/config"
 	case a.ring.config.Sets("pkcs11provider"):
 		key = "use " + systemClient + " for this host: ssh:// does not load the keys of your PKCS11Provider"
 	case a.stillLocked != nil:
@@ -202,8 +240,9 @@ func disconnectReason(text string) string {
 // offered describes which keys were tried and which could not be used.
 func (a *authentication) offered() string {
 	_, notes := a.ring.list()
+	notes = slices.Concat(notes, a.skipped)
 	tried := "no key found in ssh-agent or in ~/.ssh (id_rsa, id_ecdsa, id_ed25519)"
-	if !a.ring.config.DefaultIdentities {
+	if !a.ring.config.DefaultIdentities || len(a.skipped) > 0 {
 		tried = "no usable key in the ssh configuration"
 	}
 	if a.ring.identity != "" {

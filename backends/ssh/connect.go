@@ -179,7 +179,11 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	unwatch := context.AfterFunc(ctx, func() { w.Close() })
 
 	// The state that the callbacks record shows at which step a handshake failed.
-	verifier, err := c.verifier(ctx, h, clock)
+	verifier, err := c.verifier(ctx, h, conn.RemoteAddr(), clock)
+	var config *gossh.ClientConfig
+	if err == nil {
+		config, err = algorithms(h.config, verifier.known.algorithms(h))
+	}
 	if err != nil {
 		clock.stop()
 		unwatch()
@@ -189,21 +193,17 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 
 	try := h.ring.authentication(asking, h.endpoint, clock)
 	try.call = ctx
-	config := &gossh.ClientConfig{
-		User:              h.user,
-		HostKeyAlgorithms: verifier.known.algorithms(h),
-		HostKeyCallback: func(_ string, _ net.Addr, key gossh.PublicKey) error {
-			first := !verifier.trusted
-			err := verifier.check(key)
-			if err == nil && first {
-				clock.set(3 * max(h.timeout, c.backend.Timeout))
-			}
-			return err
-		},
-		AuthCallback:  try.next,
-		ClientVersion: "SSH-2.0-Zorilla",
+	config.User = h.user
+	config.AuthCallback = try.next
+	config.ClientVersion = "SSH-2.0-Zorilla"
+	config.HostKeyCallback = func(_ string, _ net.Addr, key gossh.PublicKey) error {
+		first := verifier.trusted == nil
+		err := verifier.check(key)
+		if err == nil && first {
+			clock.set(3 * max(h.timeout, c.backend.Timeout))
+		}
+		return err
 	}
-	algorithms(config, h.config)
 
 	sc, chans, reqs, err := gossh.NewClientConn(w, h.addr(), config)
 	timedOut := clock.stop()
@@ -227,7 +227,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	switch {
 	case verifier.err != nil:
 		return nil, verifier.err
-	case verifier.trusted:
+	case verifier.trusted != nil:
 		return nil, try.failure(ctx, timedOut, err)
 	}
 	if neg, ok := errors.AsType[*gossh.AlgorithmNegotiationError](err); ok && neg.What == "host key" {

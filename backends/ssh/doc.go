@@ -9,9 +9,13 @@
 // Everything else works as in `ssh host`. User, port, real host name, keys, certificates, agent, jump
 // hosts, proxy command and known hosts come from the user's ssh_config(5), which package sshconfig
 // resolves for the host and for each jump host. The URL takes precedence: jump replaces ProxyJump and
-// ProxyCommand, and identity is the only key for the host and the first key for jump hosts. Of the
-// configured algorithms, those that only old servers need are added to the default list. Options that send
+// ProxyCommand, and identity is the only key for the host and the first key for jump hosts. Options that send
 // other data, such as SendEnv, are ignored.
+//
+// A setting that restricts trust is never ignored. The package obeys the lists of algorithms, RequiredRSASize,
+// RevokedHostKeys, CheckHostIP, BatchMode, and the keywords that select authentication methods. For the others, such as
+// KnownHostsCommand, [checkSupported] fails the login. Settings that only extend trust have no effect: VerifyHostKeyDNS,
+// UpdateHostKeys and NoHostAuthenticationForLocalhost.
 //
 // Keys are offered in the same order as by ssh(1). If a server disconnects after some of them, the error
 // explains how to name the right one. The user is prompted for an encrypted key's passphrase when a server

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -47,31 +46,36 @@ type factors struct {
 	stopped    error    // why the client abandoned the login; nil if it has not
 }
 
-// factor returns the next authentication method that prompts the user (keyboard-interactive or password),
-// or nil if none is left to try.
-func (a *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
-	f := &a.factors
-	if n := len(c.PartialSuccessMethods); n > f.stage {
-		*f = factors{stage: n, answered: f.answered, rounds: f.rounds, serverText: f.serverText}
+// advance starts the next stage if the server has accepted another method. It has accepted that many in all.
+func (f *factors) advance(accepted int) {
+	if accepted > f.stage {
+		*f = factors{stage: accepted, answered: f.answered, rounds: f.rounds, serverText: f.serverText}
 	}
 	if f.tries > 0 && !f.asked {
 		f.noPrompts = true
 	}
+}
+
+// factor returns the named authentication method that prompts the user (keyboard-interactive or password), or nil if that
+// has no attempt left.
+func (a *authentication) factor(name string) gossh.AuthMethod {
+	f := &a.factors
+	limit := answerLimit(a.ring.config)
+	if f.tries >= limit && !f.noPrompts {
+		return nil // the password method would mostly ask the same question again
+	}
 
 	switch {
-	case slices.Contains(c.AllowedMethods, "keyboard-interactive") && !f.noPrompts:
-		if f.tries >= maxAnswers {
-			return nil, nil
-		}
+	case name == "keyboard-interactive" && !f.noPrompts:
 		f.tries++
 		f.asked = false
-		return gossh.KeyboardInteractive(a.challenge), nil
-	case slices.Contains(c.AllowedMethods, "password") && f.passwords == 0:
+		return gossh.KeyboardInteractive(a.challenge)
+	case name == "password" && f.passwords == 0:
 		// Retries happen inside the method, so that an error other than a rejection, such as a demand for
 		// a new password, ends the login.
-		return gossh.RetryableAuthMethod(gossh.PasswordCallback(a.password), maxAnswers), nil
+		return gossh.RetryableAuthMethod(gossh.PasswordCallback(a.password), limit)
 	}
-	return nil, nil
+	return nil
 }
 
 // challenge answers one keyboard-interactive request (RFC 4256). The SSH library calls it. The server's

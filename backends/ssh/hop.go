@@ -65,8 +65,8 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 	if h.endpoint, err = makeEndpoint(config.User, config.HostName, config.Port); err != nil {
 		return nil, configError("the ssh configuration of "+e.host, err)
 	}
-	if config.Value("proxyusefdpass") == "yes" {
-		return nil, problem(gat.Permanent, "use "+systemClient+" for this host", fmt.Errorf("the ssh configuration of %s uses ProxyUseFdpass, which ssh:// does not support", e.host))
+	if err := checkSupported(config); err != nil {
+		return nil, err
 	}
 
 	if config.ConnectTimeout > 0 {

@@ -19,7 +19,7 @@ import (
 // authority.
 var hostCertOrder = [...]string{
 	gossh.CertAlgoED25519v01, gossh.CertAlgoECDSA256v01, gossh.CertAlgoECDSA384v01, gossh.CertAlgoECDSA521v01,
-	gossh.CertAlgoRSASHA512v01, gossh.CertAlgoRSASHA256v01,
+	gossh.CertAlgoRSASHA512v01, gossh.CertAlgoRSASHA256v01, gossh.CertAlgoMLDSA44Ed25519,
 }
 
 // checkCertificate handles a host certificate that was rejected with the error why. As in ssh(1), the key
@@ -69,6 +69,9 @@ func (k *knownHosts) reviewCertificate(name string, cert *gossh.Certificate, ver
 	usesSHA1 := cert.Signature.Format == gossh.KeyAlgoRSA
 	if verdict == nil && usesSHA1 {
 		return errors.New("the certificate is signed with SHA-1, which can be forged")
+	}
+	if verdict == nil && !k.config.Allows("casignaturealgorithms", cert.Signature.Format, true) {
+		return fmt.Errorf("the certificate is signed with %s, which CASignatureAlgorithms in the ssh configuration excludes", cert.Signature.Format)
 	}
 	return verdict
 }

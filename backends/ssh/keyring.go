@@ -44,7 +44,7 @@ type keyring struct {
 // keyring returns a new keyring for the server h.
 func (c *connector) keyring(h *hop) *keyring {
 	r := &keyring{site: c.target.Site, home: c.home, identity: c.identity, agent: c.backend.Agent, config: h.config, shared: c.shared,
-		ask: c.target.Ask, prompted: c.target.Prompted, pause: c.target.Pause}
+		ask: asker(h.config, c.target.Ask), prompted: c.target.Prompted, pause: c.target.Pause}
 	if r.agent == "" {
 		r.agent = h.config.IdentityAgent
 	}
@@ -71,7 +71,7 @@ func (ke *keyring) list() ([]*key, []string) {
 // The order matters because servers disconnect after some keys (MaxAuthTries of sshd_config(5), 6 by
 // default).
 func (ke *keyring) load() {
-	if v := ke.config.Value("pubkeyauthentication"); (v == "no" || v == "false") && ke.identity == "" {
+	if ke.config.Disables("pubkeyauthentication") && ke.identity == "" {
 		ke.notes = append(ke.notes, "keys are disabled by `PubkeyAuthentication no` in the ssh configuration")
 		return
 	}
@@ -156,15 +156,12 @@ func (ke *keyring) files() (keys []*key, only bool) {
 			keys = append(keys, k)
 		case errors.Is(err, fs.ErrNotExist) && readPublic(path+".pub") != nil:
 			keys = append(keys, &key{name: ke.short(path) + ".pub", path: path, pub: readPublic(path + ".pub")})
-		case !errors.Is(err, fs.ErrNotExist) || (!usual && !slices.Contains(defaultKeyNames, filepath.Base(path))):
+		case !errors.Is(err, fs.ErrNotExist) || (!usual && !sshconfig.IsDefaultIdentity(path)):
 			ke.notes = append(ke.notes, err.Error())
 		}
 	}
 	return keys, only
 }
-
-// defaultKeyNames are the default key files, whose absence is not reported.
-var defaultKeyNames = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk", "id_xmss", "id_dsa"}
 
 // short abbreviates the home directory in path to ~, for messages.
 func (ke *keyring) short(path string) string {

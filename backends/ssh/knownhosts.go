@@ -28,7 +28,7 @@ const maxKnownHosts = 16 << 20
 // that both show the same fingerprint for an unknown host.
 var hostKeyOrder = [...]string{
 	gossh.KeyAlgoED25519, gossh.KeyAlgoECDSA256, gossh.KeyAlgoECDSA384, gossh.KeyAlgoECDSA521,
-	gossh.KeyAlgoRSASHA512, gossh.KeyAlgoRSASHA256,
+	gossh.KeyAlgoRSASHA512, gossh.KeyAlgoRSASHA256, gossh.KeyAlgoMLDSA44Ed25519,
 }
 
 // unknownHost is the error for a host that has no known key.
@@ -44,6 +44,7 @@ type knownHosts struct {
 	file     string // the file to which new keys are added; empty means none
 	home     string // the directory that contains .ssh
 	standard bool   // home is the user's own home directory, which ssh and ssh-keygen use by default
+	config   sshconfig.Host
 	callback gossh.HostKeyCallback
 	lines    map[string][][]byte // the lines of each file, by path
 }
@@ -51,7 +52,7 @@ type knownHosts struct {
 // readKnownHosts reads the user's and the machine's known_hosts files for a server. Missing files count as
 // empty. As in ssh(1), a line that cannot be parsed is skipped.
 func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
-	k := &knownHosts{home: home, lines: map[string][][]byte{}}
+	k := &knownHosts{home: home, config: config, lines: map[string][][]byte{}}
 	for _, name := range config.UserKnownHostsFiles {
 		if name != os.DevNull {
 			k.file = name
@@ -304,10 +305,6 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 		}
 	}
 
-	if len(have) == 0 && h.config.Sets("knownhostscommand") { // the command may know another key, so only the user may accept this one
-		text := fmt.Sprintf("the host key of %s is not in known_hosts, and ssh:// does not run your KnownHostsCommand", h.addr())
-		return problem(gat.Denied, "use "+systemClient+" for this host", &unknownHost{text: text, bad: true})
-	}
 	if len(have) == 0 {
 		why := ""
 		if authority {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,42 +24,55 @@ import (
 // always rejected, whatever the configuration. For an unknown key, StrictHostKeyChecking selects whether
 // it is rejected, accepted if the user agrees, or accepted on first use.
 type verifier struct {
-	c     *connector
-	h     *hop
-	ctx   context.Context
-	clock *stepTimer
-	known *knownHosts
+	c      *connector
+	h      *hop
+	remote net.Addr
+	ctx    context.Context
+	clock  *stepTimer
+	known  *knownHosts
 
-	trusted bool
+	trusted []byte // the key that was accepted; nil if there is none
 	err     error  // why the key was rejected
 	note    string // a remark for the user on how the key was accepted
 }
 
-func (c *connector) verifier(ctx context.Context, h *hop, clock *stepTimer) (*verifier, error) {
+func (c *connector) verifier(ctx context.Context, h *hop, remote net.Addr, clock *stepTimer) (*verifier, error) {
 	known, err := readKnownHosts(c.home, h.config)
 	if err != nil {
 		return nil, err
 	}
-	return &verifier{c: c, h: h, ctx: ctx, clock: clock, known: known}, nil
+	return &verifier{c: c, h: h, remote: remote, ctx: ctx, clock: clock, known: known}, nil
 }
 
-// check returns nil if the login may continue with a server that presents key.
+// check returns nil if the login may continue with a server that presents key. The server presents it again whenever the
+// session keys are renewed, long after the context of the login has ended.
 func (v *verifier) check(key gossh.PublicKey) error {
-	v.err = v.known.check(v.h, key)
-	if unknown, ok := errors.AsType[*unknownHost](v.err); ok {
-		if cert, ok := key.(*gossh.Certificate); ok {
-			key = cert.Key
-		}
-		v.err = v.checkUnknown(key, unknown, v.err)
+	if bytes.Equal(key.Marshal(), v.trusted) {
+		return nil
 	}
-	v.trusted = v.err == nil
+	v.trusted = nil
+
+	v.err = v.checkRestrictions(key)
+	if v.err == nil {
+		v.err = v.known.check(v.h, key)
+	}
+	if unknown, ok := errors.AsType[*unknownHost](v.err); ok {
+		v.err = v.checkUnknown(plainKey(key), unknown, v.err)
+	}
+
+	if v.err == nil {
+		v.trusted = key.Marshal()
+	}
 	return v.err
 }
 
 // checkUnknown decides about the key of an unknown host. The error refusal is returned if the key is rejected.
 func (v *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
-	ask := v.c.target.Ask
+	ask := asker(v.h.config, v.c.target.Ask)
 	strict := v.h.config.StrictHostKeyChecking
+	if len(v.h.config.UserKnownHostsFiles) == 0 { // with UserKnownHostsFile none, ssh trusts only the machine's files
+		return refusal
+	}
 
 	d := v.c.shared.host(v.h.name(), string(key.Marshal()))
 	if err := d.lock(v.ctx, v.clock, v.c.target.Pause); err != nil {
@@ -74,9 +88,13 @@ func (v *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refus
 	v.known = known
 
 	switch {
-	case d.trusted || known.check(v.h, key) == nil:
+	case known.check(v.h, key) == nil:
 		return nil
-	case strict == sshconfig.Yes, strict == sshconfig.Ask && ask == nil, strict != sshconfig.Ask && unknown.bad:
+	case strict == sshconfig.Yes:
+		return refusal
+	case d.trusted:
+		return nil
+	case strict == sshconfig.Ask && ask == nil, strict != sshconfig.Ask && unknown.bad:
 		return refusal
 	case strict == sshconfig.Ask && d.refused != nil && time.Since(d.at) < refusalCacheTime:
 		return fmt.Errorf("%w: %w", refusal, d.refused)

@@ -256,7 +256,7 @@ func TestUnknownHostKey(t *testing.T) {
 		}
 		// known_hosts cannot be read either, because a file is in the place of its directory.
 		refused(t, ssh.Backend{}, tg, gat.Denied, ".ssh/dir/file")
-		configure(t, tg.Home, "UserKnownHostsFile none\n")
+		configure(t, tg.Home, "UserKnownHostsFile /dev/null\n")
 		shared := ssh.NewShared()
 		login(t, ssh.Backend{Shared: shared}, tg)
 		login(t, ssh.Backend{Shared: shared}, tg)
@@ -596,11 +596,4 @@ func TestPassphraseShared(t *testing.T) {
 	}
 	close(answer)
 	wg.Wait()
-}
-
-// The command may know another key for the host.
-func TestKnownHostsCommandForbidsAcceptNew(t *testing.T) {
-	t.Parallel()
-	_, tg, _, _ := unknownServer(t, "StrictHostKeyChecking accept-new\nKnownHostsCommand /bin/true\n")
-	refused(t, ssh.Backend{}, tg, gat.Denied, "KnownHostsCommand", "openssh://")
 }

@@ -1,6 +1,7 @@
 package sshconfig
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ func isUnknownOption(stderr string) bool {
 
 // runSSH resolves the query with ssh -G.
 func (q query) runSSH(ctx context.Context, program string, limit time.Duration) (Host, error) {
-	args := []string{"-G", "-T"}
+	args := []string{"-G", "-T", "-o", "ControlPath=%C"} // ssh prints the value of %C, which depends on its version
 	if !q.own {
 		name := q.config()
 		if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
@@ -49,17 +50,7 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	cmd := exec.CommandContext(limited, program, args...)
-	detach(cmd)
-	cmd.WaitDelay = time.Second
-	out := capped{limit: maxOutput}
-	stderr := capped{limit: maxStderr}
-	cmd.Stdout = &out
-	cmd.Stderr = &stderr
-	err := jobobject.Run(cmd)
-	if errors.Is(err, exec.ErrWaitDelay) && limited.Err() == nil {
-		err = nil // ssh succeeded; a process left by Match exec holds its output open
-	}
+	out, stderr, err := run(limited, program, args...)
 
 	operation := "resolve the ssh configuration of " + q.host
 	message := oneLine(string(stderr.text))
@@ -89,7 +80,9 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	if !q.own {
 		v.rehome(accountHome(), q.home)
 	}
+	v.addPostQuantum(limited, program)
 
+	q.printed = true
 	h, err := v.host(q)
 	if err != nil {
 		return Host{}, &Error{Hint: "correct ~/.ssh/config", Err: fmt.Errorf("%s: %w", operation, err)}
@@ -98,13 +91,50 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	return h, nil
 }
 
+// run runs ssh until it exits or ctx ends.
+func run(ctx context.Context, program string, args ...string) (out, stderr *capped, err error) {
+	cmd := exec.CommandContext(ctx, program, args...)
+	detach(cmd)
+	cmd.WaitDelay = time.Second
+	out = &capped{limit: maxOutput}
+	stderr = &capped{limit: maxStderr}
+	cmd.Stdout = out
+	cmd.Stderr = stderr
+
+	err = jobobject.Run(cmd)
+	if errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil {
+		err = nil // ssh succeeded; a process left by Match exec holds its output open
+	}
+	return out, stderr, err
+}
+
+// addPostQuantum allows the post-quantum key exchange of OpenSSH 9.9 if only the age of the installed ssh excludes it, and
+// not the configuration. The built-in client has no other post-quantum exchange.
+func (v values) addPostQuantum(ctx context.Context, program string) {
+	const keyword, exchange = "kexalgorithms", "mlkem768x25519-sha256"
+	list := v.first(keyword)
+	if list == "" || strings.Contains(list, exchange) {
+		return
+	}
+
+	out, _, err := run(ctx, program, "-G", "-T", "-F", os.DevNull, "default")
+	if err == nil && parse(out.text).first(keyword) == list {
+		v[keyword] = []string{exchange + "," + list}
+	}
+}
+
 // parse parses the output of ssh -G, in which each line has a keyword and a value.
 func parse(text []byte) values {
 	v := values{}
 	for line := range strings.Lines(string(text)) {
 		keyword, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		keyword = strings.ToLower(keyword)
+		keyword = cmp.Or(currentKeywords[keyword], keyword)
 		v[keyword] = append(v[keyword], strings.TrimSpace(value))
+	}
+
+	for _, keyword := range pathLists {
+		v[keyword] = splitPaths(v[keyword])
 	}
 	return v
 }
@@ -116,17 +146,13 @@ func (v values) rehome(from, to string) {
 		return strings.CutPrefix(p, strings.TrimSuffix(dir, string(filepath.Separator))+string(filepath.Separator))
 	}
 	for _, keyword := range []string{"userknownhostsfile", "identityagent"} {
-		for i, line := range v[keyword] {
-			paths := splitPaths([]string{line})
-			for i, p := range paths {
-				if _, there := below(p, to); there {
-					continue
-				}
-				if rest, ok := below(p, from); ok {
-					paths[i] = filepath.Join(to, rest)
-				}
+		for i, p := range v[keyword] {
+			if _, there := below(p, to); there {
+				continue
 			}
-			v[keyword][i] = strings.Join(paths, " ")
+			if rest, ok := below(p, from); ok {
+				v[keyword][i] = filepath.Join(to, rest)
+			}
 		}
 	}
 }

@@ -4,5 +4,5 @@ package sshconfig
 func Parsed(text []byte, home, host string) (Host, error) {
 	v := parse(text)
 	v.rehome("/home/account", home)
-	return v.host(query{home: home, host: host})
+	return v.host(query{home: home, host: host, printed: true})
 }

@@ -1,15 +1,15 @@
 package sshconfig
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 )
 
 // Host holds the settings with which ssh would connect to one host. Paths are absolute.
@@ -33,6 +33,7 @@ type Host struct {
 	HostKeyAlias          string // the name under which host keys are stored; "" means HostName and Port
 	UserKnownHostsFiles   []string
 	GlobalKnownHostsFiles []string
+	RevokedHostKeys       []string // files with keys, or with key revocation lists
 	StrictHostKeyChecking Strictness
 	HashKnownHosts        bool
 
@@ -59,12 +60,13 @@ func (s Strictness) String() string {
 
 // Value returns the first value of any keyword of ssh_config(5) as ssh prints it,
 // unexpanded, or "". Keywords are in lower case.
-func (h Host) Value(keyword string) string {
-	if v := h.values[keyword]; len(v) > 0 {
-		return v[0]
-	}
-	return ""
-}
+func (h Host) Value(keyword string) string { return h.values.first(keyword) }
+
+// Enables reports whether a keyword is set to yes.
+func (h Host) Enables(keyword string) bool { return yes(h.Value(keyword)) }
+
+// Disables reports whether a keyword is set to no.
+func (h Host) Disables(keyword string) bool { return no(h.Value(keyword)) }
 
 // Sets reports whether a keyword has a value other than "none".
 func (h Host) Sets(keyword string) bool {
@@ -84,12 +86,20 @@ func (e *Error) Unwrap() error { return e.Err }
 // values maps each lower-case keyword of a configuration to its values.
 type values map[string][]string
 
-// all returns the values of a keyword that may occur several times, or nil if one of them is "none".
-func (v values) all(keyword string) []string {
-	if all := v[keyword]; !slices.Contains(all, "none") {
-		return all
+// pathLists are the keywords that have several paths on one line. In [values], each path is a value.
+var pathLists = [...]string{"userknownhostsfile", "globalknownhostsfile", "revokedhostkeys"}
+
+// first returns the first value of a keyword, or "" if it is unset.
+func (v values) first(keyword string) string {
+	if all := v[keyword]; len(all) > 0 {
+		return all[0]
 	}
-	return nil
+	return ""
+}
+
+// all returns the values of a keyword, except for "none".
+func (v values) all(keyword string) []string {
+	return slices.DeleteFunc(slices.Clone(v[keyword]), func(s string) bool { return strings.EqualFold(s, "none") })
 }
 
 // one returns the first value of a keyword, or "" if it is unset or "none".
@@ -102,8 +112,8 @@ func (v values) one(keyword string) string {
 
 // host builds the Host for q from v.
 func (v values) host(q query) (Host, error) {
-	h := Host{Alias: q.host, values: v, User: v.one("user"), Port: v.one("port"), AddressFamily: v.one("addressfamily")}
-	h.HostName = strings.ToLower(v.one("hostname"))
+	h := Host{Alias: q.host, values: v, User: v.first("user"), Port: v.one("port"), AddressFamily: strings.ToLower(v.one("addressfamily"))}
+	h.HostName = strings.ToLower(v.first("hostname"))
 	if h.HostName == "" {
 		h.HostName = strings.ToLower(q.host)
 	}
@@ -121,12 +131,7 @@ func (v values) host(q query) (Host, error) {
 		h.AddressFamily = "any"
 	}
 
-	h.HostKeyAlias = v.one("hostkeyalias")
-	if jump := v.one("proxyjump"); jump != "" {
-		for hop := range strings.SplitSeq(jump, ",") {
-			h.ProxyJump = append(h.ProxyJump, strings.TrimPrefix(strings.TrimSpace(hop), "ssh://"))
-		}
-	}
+	h.HostKeyAlias = strings.ToLower(v.first("hostkeyalias"))
 	h.IdentitiesOnly = yes(v.one("identitiesonly"))
 	h.HashKnownHosts = yes(v.one("hashknownhosts"))
 
@@ -155,17 +160,21 @@ func (v values) host(q query) (Host, error) {
 
 // expand sets the fields of h whose values may contain tokens.
 func (v values) expand(h *Host, q query) error {
-	t := newTokens(h, q.home, v.one("proxyjump"))
+	hash := ""
+	if q.printed && !strings.Contains(v.first("controlpath"), "%") {
+		hash = v.first("controlpath")
+	}
+	t := newTokens(h, q.home, v.one("proxyjump"), hash)
 
 	var err error
-	files := func(keyword string, many []string) []string {
+	each := func(keyword string, many []string, expand func(string) (string, error)) []string {
 		var list []string
 		for _, s := range many {
-			p, e := t.path(s)
+			expanded, e := expand(s)
 			if e != nil && err == nil {
 				err = fmt.Errorf("%s %q: %w", keyword, s, e)
 			}
-			list = append(list, p)
+			list = append(list, expanded)
 		}
 		return list
 	}
@@ -174,38 +183,65 @@ func (v values) expand(h *Host, q query) error {
 	if len(v["identityfile"]) == 0 {
 		identities = defaultIdentities[:]
 	}
-	h.DefaultIdentities = len(identities) > 0 && !slices.ContainsFunc(identities, func(s string) bool {
-		return !slices.Contains(defaultIdentities[:], s) && s != "~/.ssh/id_dsa" && s != "~/.ssh/id_xmss"
-	})
+	h.DefaultIdentities = areDefaults(identities)
+	h.IdentityFiles = each("IdentityFile", identities, t.path)
+	h.CertificateFiles = each("CertificateFile", v.all("certificatefile"), t.path)
 
-	h.IdentityFiles = files("IdentityFile", identities)
-	h.CertificateFiles = files("CertificateFile", v.all("certificatefile"))
-	h.UserKnownHostsFiles = files("UserKnownHostsFile", splitPaths(v.all("userknownhostsfile")))
-	h.GlobalKnownHostsFiles = files("GlobalKnownHostsFile", splitPaths(v.all("globalknownhostsfile")))
+	hostKeyFile := t.path
+	if q.printed {
+		hostKeyFile = t.tilde // any % that is left belongs to the name
+	}
+	h.UserKnownHostsFiles = each("UserKnownHostsFile", v.all("userknownhostsfile"), hostKeyFile)
+	h.RevokedHostKeys = each("RevokedHostKeys", v.all("revokedhostkeys"), hostKeyFile)
+	h.GlobalKnownHostsFiles = each("GlobalKnownHostsFile", v.all("globalknownhostsfile"), t.tilde)
 
-	switch a := v.one("identityagent"); {
-	case slices.Contains(v["identityagent"], "none"):
-		h.IdentityAgent = "none"
-	case a == "" || a == "SSH_AUTH_SOCK": // use the agent of the environment
+	agent := v.first("identityagent")
+	variable, isVariable := strings.CutPrefix(agent, "$")
+	switch {
+	case agent == "" || agent == "SSH_AUTH_SOCK": // use the agent of the environment
+	case agent == "none":
+		h.IdentityAgent = agent
+	case isVariable && !strings.HasPrefix(variable, "{"):
+		h.IdentityAgent = cmp.Or(os.Getenv(variable), "none")
 	default:
-		h.IdentityAgent = files("IdentityAgent", []string{a})[0]
-	}
-	if err != nil {
-		return err
+		h.IdentityAgent = each("IdentityAgent", []string{agent}, t.path)[0]
 	}
 
-	if c := v.one("proxycommand"); c != "" {
-		if h.ProxyCommand, err = t.command(c); err != nil {
-			return fmt.Errorf("ProxyCommand %s: %w", quoted.Path(c), err)
+	if command := v.one("proxycommand"); command != "" {
+		h.ProxyCommand = each("ProxyCommand", []string{command}, t.proxy)[0]
+	}
+	if jump := v.one("proxyjump"); jump != "" {
+		for _, hop := range each("ProxyJump", strings.Split(jump, ","), t.proxy) {
+			h.ProxyJump = append(h.ProxyJump, strings.TrimPrefix(strings.TrimSpace(hop), "ssh://"))
 		}
 	}
-	return nil
+	return err
 }
 
-// defaultIdentities lists the key files that ssh uses if none is configured.
-var defaultIdentities = [...]string{"~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ecdsa_sk", "~/.ssh/id_ed25519", "~/.ssh/id_ed25519_sk"}
+// defaultIdentities lists the key files that ssh uses if none is configured. No version of ssh has all of them.
+var defaultIdentities = [...]string{
+	"~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ecdsa_sk", "~/.ssh/id_ed25519", "~/.ssh/id_ed25519_sk",
+	"~/.ssh/id_ecdsa384_sk", "~/.ssh/id_mldsa44_ed25519", "~/.ssh/id_mldsa87_p384", "~/.ssh/id_xmss", "~/.ssh/id_dsa",
+}
 
-func yes(s string) bool { s = strings.ToLower(s); return s == "yes" || s == "true" }
+// IsDefaultIdentity reports whether a key file has one of the names that ssh tries by default.
+func IsDefaultIdentity(path string) bool {
+	return slices.Contains(defaultIdentities[:], "~/.ssh/"+filepath.Base(path))
+}
+
+// areDefaults reports whether identities are ssh's default key files. ssh -G prints those like configured ones. A later
+// version may add names, so any list with the three keys that all versions have also counts.
+func areDefaults(identities []string) bool {
+	contains := func(list, names []string) bool {
+		return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(list, name) })
+	}
+
+	onlyKnown := len(identities) > 0 && contains(defaultIdentities[:], identities)
+	return onlyKnown || contains(identities, []string{"~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519"})
+}
+
+func yes(s string) bool { return strings.EqualFold(s, "yes") || strings.EqualFold(s, "true") }
+func no(s string) bool  { return strings.EqualFold(s, "no") || strings.EqualFold(s, "false") }
 
 // seconds parses a duration such as "10" or "1m30s". See TIME FORMATS in sshd_config(5).
 func seconds(s string) (time.Duration, error) {

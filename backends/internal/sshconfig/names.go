@@ -45,24 +45,13 @@ func namesOf(file, home string, seen map[string]bool, all *[]string) {
 
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	for lines.Scan() && len(*all) < maxNames {
-		line := strings.TrimSpace(lines.Text())
-		end := strings.IndexAny(line, " \t=")
-		if end < 0 || line[0] == '#' {
-			continue
-		}
-
-		values := splitQuoted([]string{strings.TrimLeft(line[end:], " \t=")})
-		switch strings.ToLower(line[:end]) {
+		d, _ := parseDirective(lines.Text()) // an invalid line has no arguments
+		switch d.keyword {
 		case "host":
-			*all = append(*all, values...)
+			*all = append(*all, d.args...)
 		case "include":
-			for _, v := range values {
-				if rest, ok := strings.CutPrefix(v, "~/"); ok {
-					v = filepath.Join(home, rest)
-				} else if !filepath.IsAbs(v) {
-					v = filepath.Join(home, ".ssh", v)
-				}
-				files, _ := filepath.Glob(v) // an invalid pattern matches no file
+			for _, pattern := range d.args {
+				files, _ := includedFiles(pattern, filepath.Join(home, ".ssh"), home) // an invalid pattern matches no file
 				for _, f := range files {
 					namesOf(f, home, seen, all)
 				}

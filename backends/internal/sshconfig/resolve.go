@@ -74,6 +74,8 @@ type query struct {
 	host string
 	user string // empty means as configured
 	port string // empty means as configured
+
+	printed bool // the values come from ssh -G, which has expanded some of them
 }
 
 // config is the path of the user's configuration.

@@ -40,7 +40,7 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
-// both runs a test twice: with the installed ssh, and with the library that reads the files.
+// both runs a test twice: with the installed ssh, and with the package's own reader.
 func both(t *testing.T, f func(t *testing.T, r sshconfig.Resolver)) {
 	t.Run("ssh", func(t *testing.T) {
 		t.Parallel()
@@ -171,7 +171,7 @@ func TestInvalidConfiguration(t *testing.T) {
 	for name, c := range map[string]struct {
 		config string
 		ssh    string // a substring of the error if ssh resolves the configuration; empty means no error
-		files  string // the same if the library resolves it
+		files  string // the same if the package reads the files
 	}{
 		"keyword":        {"Host h\n  Hostname x\n  Colour red\n", ".ssh/config: line 3: Bad configuration option: colour", ""},
 		"argument":       {"Host h\n  Port many\n", ".ssh/config line 2:", "many"},
@@ -182,7 +182,11 @@ func TestInvalidConfiguration(t *testing.T) {
 		"variable":       {"IdentityFile ${NO_SUCH_VARIABLE}/x\n", "NO_SUCH_VARIABLE", "NO_SUCH_VARIABLE"},
 		"open variable":  {"IdentityFile ${HOME/x\n", "${HOME/x", "${HOME/x"},
 		"user":           {"IdentityFile ~nobody.of.this.name/x\n", "nobody.of.this.name", "nobody.of.this.name"},
-		"exec":           {"Match exec true\n  User x\n", "", "Exec is not supported"},
+		"exec":           {"Match exec true\n  User x\n", "", "Match exec"},
+		"final":          {"Match final\n  User x\n", "", "Match final"},
+		"canonical name": {"CanonicalizeHostname yes\nCanonicalizeMaxDots 0\nHostName 192.0.2.1\n", "", "CanonicalizeHostname"},
+		"quote":          {"\nUser \"x\n", "line 2", "line 2"},
+		"jump token":     {"ProxyJump %d@gate\n", "%d", "%d"},
 		"huge":           {"#" + strings.Repeat("x", 2<<20), "", "1048576"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -330,7 +334,7 @@ func TestUnusualSSHPrograms(t *testing.T) {
 	t.Run("arguments", func(t *testing.T) {
 		t.Parallel()
 		h, err := fake(t, `echo hostname h; echo "user $*"`).Resolve(t.Context(), dir, "h", "u", "7")
-		if want := "-G -T -F " + filepath.Join(dir, ".ssh", "config") + " -l u -p 7 -- h"; err != nil || h.User != want {
+		if want := "-G -T -o ControlPath=%C -F " + filepath.Join(dir, ".ssh", "config") + " -l u -p 7 -- h"; err != nil || h.User != want {
 			t.Errorf("ssh got the arguments %q, want %q (%v)", h.User, want, err)
 		}
 	})
@@ -349,4 +353,57 @@ func TestConnectTimeout(t *testing.T) {
 			t.Errorf("%s: %v and no error", text, h.ConnectTimeout)
 		}
 	}
+}
+
+// Newer versions of ssh print names that the installed one may not know.
+func TestOutputOfOtherVersions(t *testing.T) {
+	t.Parallel()
+	h, err := sshconfig.Parsed([]byte(`identityfile ~/.ssh/id_mldsa44_ed25519
+identityfile ~/.ssh/id_future
+identityfile ~/.ssh/id_ecdsa
+identityfile ~/.ssh/id_ed25519
+identityfile ~/.ssh/id_rsa
+revokedhostkeys /etc/one /etc/another one
+pubkeyacceptedkeytypes ssh-ed25519
+`), "/home/me", "h")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if !h.DefaultIdentities || !sshconfig.IsDefaultIdentity(h.IdentityFiles[0]) {
+		t.Errorf("%q do not count as default keys", h.IdentityFiles)
+	}
+	if diff := cmp.Diff([]string{"/etc/one", "/etc/another one"}, h.RevokedHostKeys); diff != "" {
+		t.Errorf("RevokedHostKeys (-want +got):\n%s", diff)
+	}
+	if h.Allows("pubkeyacceptedalgorithms", "rsa-sha2-256", true) {
+		t.Error("the former name of PubkeyAcceptedAlgorithms is ignored")
+	}
+}
+
+// The reader refuses what it cannot evaluate, in the blocks that apply.
+func TestReaderRefuses(t *testing.T) {
+	t.Parallel()
+	r := sshconfig.Resolver{Program: "none"}
+	for _, line := range []string{"RefuseConnection retired", "Include config", "Include %h.conf", "Include ~root/config"} {
+		dir := home(t, "Host h\n"+line+"\n")
+		if _, err := r.Resolve(t.Context(), dir, "h", "", ""); err == nil {
+			t.Errorf("%s: no error", line)
+		}
+		if _, err := r.Resolve(t.Context(), dir, "other", "", ""); err != nil {
+			t.Errorf("%s, for another host: %v", line, err)
+		}
+	}
+}
+
+func TestPostQuantumExchangeIsAllowedByDefault(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r sshconfig.Resolver) {
+		for config, want := range map[string]bool{"": true, "KexAlgorithms curve25519-sha256\n": false} {
+			h, err := r.Resolve(t.Context(), home(t, config), "h", "", "")
+			if got := h.Allows("kexalgorithms", "mlkem768x25519-sha256", true); err != nil || got != want {
+				t.Errorf("%q: got %v, %v; want %v", config, got, err, want)
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package sshconfig
 
 import (
+	"cmp"
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
@@ -39,17 +40,15 @@ type tokens struct {
 	of   map[byte]string
 }
 
-func newTokens(h *Host, home, jump string) tokens {
-	alias := h.HostKeyAlias
-	if alias == "" {
-		alias = h.Alias
-	}
+// newTokens returns the tokens for h. The argument hash is the value of %C, or empty if ssh has not computed it.
+func newTokens(h *Host, home, jump, hash string) tokens {
+	alias := cmp.Or(h.HostKeyAlias, h.Alias)
 	local, _ := os.Hostname()
 	short, _, _ := strings.Cut(local, ".")
 	sum := sha1.Sum([]byte(local + h.HostName + h.Port + h.User + jump))
 	return tokens{home, map[byte]string{
 		'%': "%", 'h': h.HostName, 'n': h.Alias, 'k': alias, 'p': h.Port, 'r': h.User, 'u': LocalUser(),
-		'd': home, 'i': fmt.Sprint(os.Getuid()), 'l': local, 'L': short, 'j': jump, 'C': hex.EncodeToString(sum[:]),
+		'd': home, 'i': fmt.Sprint(os.Getuid()), 'l': local, 'L': short, 'j': jump, 'C': cmp.Or(hash, hex.EncodeToString(sum[:])),
 	}}
 }
 
@@ -75,19 +74,11 @@ func (t tokens) percent(s, only string) (string, error) {
 	return b.String(), nil
 }
 
-// command expands a ProxyCommand.
-func (t tokens) command(s string) (string, error) { return t.percent(s, "%hknpr") }
+// proxy expands a ProxyCommand or a ProxyJump.
+func (t tokens) proxy(s string) (string, error) { return t.percent(s, "%hknpr") }
 
-// path expands a path: environment variables (${VAR}, or $VAR as the whole path), then tokens, then ~.
+// path expands a path: environment variables such as ${VAR}, then tokens, then ~.
 func (t tokens) path(s string) (string, error) {
-	if name, ok := strings.CutPrefix(s, "$"); ok && !strings.ContainsAny(name, "{/") {
-		v := os.Getenv(name)
-		if v == "" {
-			return "", fmt.Errorf("the environment variable %s is not set", name)
-		}
-		return v, nil
-	}
-
 	var b strings.Builder
 	for {
 		before, rest, ok := strings.Cut(s, "${")
@@ -112,8 +103,12 @@ func (t tokens) path(s string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s = nativePath(s)
+	return t.tilde(s)
+}
 
+// tilde returns the absolute path for s, in which only a leading ~ is special.
+func (t tokens) tilde(s string) (string, error) {
+	s = nativePath(s)
 	switch {
 	case s == os.DevNull:
 		return s, nil
