@@ -53,6 +53,7 @@ func (Backend) Prices(u *url.URL) iaas.Catalogue {
 // Amazon's prices do not apply.
 func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 	c.Fees = a.Fees()
+	c.Traits = Traits()
 	c.Fleets = a.Endpoint == ""
 	if a.Endpoint != "" {
 		return c, false

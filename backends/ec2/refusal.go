@@ -43,6 +43,7 @@ var signs = []struct {
 
 var (
 	statedLimit  = lazyregexp.New(`vCPU limit of (\d{1,6})\b`)
+	unknownNew   = lazyregexp.New(`invalid(group|securitygroupid|launchtemplate\w*)\.(version)?notfound|(security group|launch template)\b.* does not exist`)
 	deniedAction = lazyregexp.New(`not authorized to perform:? ([a-z0-9-]+:\w+)`)
 )
 
@@ -65,6 +66,9 @@ func (a Address) Refusal(f Failure) iaas.Refusal {
 			break
 		}
 	}
+	if r.Cause == iaas.Unknown && unknownNew.MatchString(lower) {
+		r.Cause = iaas.Lagging
+	}
 
 	console := "https://" + a.Region + ".console.aws.amazon.com"
 	switch r.Cause {
@@ -77,7 +81,12 @@ func (a Address) Refusal(f Failure) iaas.Refusal {
 		}
 		r.Hint = "run once, or ask an administrator to run: aws iam create-service-linked-role --aws-service-name " + service + ".amazonaws.com"
 	case iaas.FreePlan:
-		r.Hint = "the account is on the Free plan: add --set type=c7i-flex.large or --set type=t3.small, or upgrade the plan at https://console.aws.amazon.com/billing/home#/freetier"
+		fix := "add --set type=c7i-flex.large" // its other types are dearer or burstable
+		if has("image is not eligible") {
+			fix = "add --set image=ami-ID with an image from `aws ec2 describe-images --region " + a.Region +
+				" --owners amazon --filters Name=free-tier-eligible,Values=true \"Name=name,Values=ubuntu/images/*-amd64-server-*\"`"
+		}
+		r.Hint = "the account is on the Free plan: " + fix + ", or upgrade the plan at https://console.aws.amazon.com/billing/home#/freetier"
 	case iaas.Verification:
 		r.Hint = "wait for Amazon's email, and try again; if none comes, open a case at https://console.aws.amazon.com/support/home"
 	case iaas.Encryption:
@@ -128,22 +137,37 @@ func quotaCode(instanceType string, spot bool) string {
 	return onDemand
 }
 
-// FleetRefusal returns the reason why a fleet lacks instances, given the errors in its history, oldest first.
+// allBlacklisted is the subtype of the history record with which a fleet gives up on all its types and zones.
+const allBlacklisted = "allLaunchSpecsTemporarilyBlacklisted"
+
+// FleetProgress returns the state of a fleet, except for the number of its instances. It is given the errors in the fleet's
+// history, oldest first, and whether the fleet's status is error.
+//
+// Each zone reports its own lack of capacity, while others may still fill the fleet. Amazon does not document whether such
+// a record sets the status. The fleet therefore has not failed for that reason until it has given up on all zones.
+func (a Address) FleetProgress(history []Failure, hasError bool) iaas.Progress {
+	why := a.fleetRefusal(history)
+	gaveUp := slices.ContainsFunc(history, func(f Failure) bool { return f.Code == allBlacklisted })
+	mayStillFill := why.Cause == iaas.Capacity && !gaveUp
+	return iaas.Progress{Failed: hasError && !mayStillFill, Refusal: why}
+}
+
+// fleetRefusal returns the reason why a fleet lacks instances, given the errors in its history, oldest first.
 // It returns the zero value if they give no reason.
 //
 // A fleet tries each type in each zone, so one error may hide another. A lack of capacity is therefore the
 // reason only if there is no other. A record that all types are blacklisted only repeats that earlier
 // attempts have failed.
-func (a Address) FleetRefusal(history []Failure) (why iaas.Refusal) {
+func (a Address) fleetRefusal(history []Failure) (why iaas.Refusal) {
 	rank := func(c iaas.Cause) int {
-		order := []iaas.Cause{"", iaas.Busy, iaas.Capacity, iaas.Unknown}
+		order := []iaas.Cause{"", iaas.Busy, iaas.Capacity, iaas.Unknown, iaas.Lagging}
 		if i := slices.Index(order, c); i >= 0 {
 			return i
 		}
 		return len(order)
 	}
 	for _, f := range history {
-		if f.Code == "allLaunchSpecsTemporarilyBlacklisted" {
+		if f.Code == allBlacklisted {
 			continue
 		}
 		r := a.Refusal(f)

@@ -1,8 +1,10 @@
 package ec2_test
 
 import (
+	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -26,7 +28,13 @@ func TestRefusal(t *testing.T) {
 		{"UnauthorizedOperation", "User: me is not authorized to perform: iam:PassRole on resource: r.", iaas.Permission, `"iam:PassRole"`},
 		{"UnauthorizedOperation", "User: me is not authorized to perform: ec2:RunInstances with an explicit deny in a service control policy.", iaas.Policy, "tags"},
 		{"AuthFailure.ServiceLinkedRoleCreationNotPermitted", "No permission to create the service-linked role for EC2 Spot Instances.", iaas.ServiceRole, "spot.amazonaws.com"},
-		{"InvalidParameterCombination", "The specified instance type is not eligible for Free Tier.", iaas.FreePlan, "type="},
+		{"InvalidParameterCombination", "The specified instance type is not eligible for Free Tier.", iaas.FreePlan, "type=c7i-flex.large, "},
+		{"InvalidParameterCombination", "The specified image is not eligible for Free Tier.", iaas.FreePlan, "image="}, // bitnami/vms, issue 1838
+		{"InvalidLaunchTemplateName.NotFoundException", "Not found.", iaas.Lagging, ""},
+		{"InvalidLaunchTemplateId.VersionNotFound", "Not found.", iaas.Lagging, ""},
+		{"InvalidGroup.NotFound", "Not found.", iaas.Lagging, ""},
+		{"spotFleetRequestConfigurationInvalid", "c7i.large, ami-1: The security group 'sg-1' does not exist in VPC 'vpc-1'", iaas.Lagging, ""},
+		{"InvalidSubnetID.NotFound", "The subnet ID 'subnet-1' does not exist", iaas.Unknown, ""},
 		{"PendingVerification", "Your request is being validated.", iaas.Verification, "https://"},
 		{"Client.InternalError", "Client.InternalError: Client error on launch", iaas.Encryption, "kms"},
 	} {
@@ -47,16 +55,47 @@ func TestFleetRefusal(t *testing.T) {
 		zone        = ec2.Failure{Code: "spotFleetRequestConfigurationInvalid", Message: "requested instance type is not supported in the requested Availability Zone"}
 		unusable    = ec2.Failure{Code: "launchSpecUnusable", Message: "Something new."}
 		unknown     = ec2.Failure{Code: "spotFleetRequestConfigurationInvalid", Message: "Something new."}
+		group       = ec2.Failure{Code: "spotFleetRequestConfigurationInvalid", Message: "The security group 'sg-1' does not exist"}
 		free        = ec2.Failure{Code: "spotFleetRequestConfigurationInvalid", Message: "The type is not eligible for Free Tier."}
 	)
 	for want, history := range map[iaas.Cause][]ec2.Failure{
 		"":            {blacklisted, {Code: "launchSpecUnusable"}},
 		iaas.Capacity: {zone, unusable, capacity, blacklisted},
 		iaas.Unknown:  {capacity, unknown, blacklisted},
-		iaas.FreePlan: {unknown, free, capacity, blacklisted},
+		iaas.FreePlan: {unknown, group, free, capacity, blacklisted},
+		iaas.Lagging:  {capacity, unknown, group},
 	} {
-		if got := (ec2.Address{}).FleetRefusal(history); got.Cause != want {
-			t.Errorf("%v: got %+v, want cause %q", history, got, want)
+		if got := (ec2.Address{}).FleetProgress(history, true); got.Refusal.Cause != want || !got.Failed {
+			t.Errorf("%v: got %+v, want a failure with the cause %q", history, got, want)
+		}
+		if (ec2.Address{}).FleetProgress(history, false).Failed {
+			t.Errorf("%v: the fleet has failed, although its status is not error", history)
+		}
+	}
+
+	// Such records are normal for a fleet that other zones fill; see c6fc/npk, issue 70.
+	if got := (ec2.Address{}).FleetProgress([]ec2.Failure{zone, capacity}, true); got.Failed || got.Refusal.Cause != iaas.Capacity {
+		t.Errorf("got %+v, want a lack of capacity, but no failure", got)
+	}
+}
+
+// The values are those of the EC2 User Guide.
+func TestTraits(t *testing.T) {
+	for name, want := range map[string]iaas.Trait{
+		"c7i-flex.large": {},
+		"trn1.2xlarge":   {},
+		"i3.metal":       {PowerOn: 20 * time.Minute},
+		"c7i.metal-24xl": {PowerOn: 20 * time.Minute},
+		"t3.micro":       {Baseline: 10},
+		"t4g.small":      {Baseline: 20},
+		"t3a.large":      {Baseline: 30},
+		"t3.2xlarge":     {Baseline: 40},
+		"t2.2xlarge":     {Baseline: 17},
+	} {
+		got := iaas.TraitOf(ec2.Backend{}.Prices(&url.URL{Host: "eu-west-1"}).Traits, name)
+		got.Types = ""
+		if got != want || ec2.Burstable(name) != (want.Baseline > 0) {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
 }

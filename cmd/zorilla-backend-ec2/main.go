@@ -41,8 +41,29 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("this program is a plugin that zorilla starts; its only other use is: zorilla-backend-ec2 prices REGION [REGION ...]")
 	}
 	signal.Ignore(os.Interrupt, syscall.SIGHUP) // needed for the clean-up after Ctrl-C
-	return plugin.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL, ask gat.Asker) (iaas.Cloud, error) {
-		c, err := sdk.Open(ctx, u, ask)
+	return serve(ctx)
+}
+
+// serve answers the launcher's requests.
+func serve(ctx context.Context) error {
+	helpers, err := ec2.NewHelperLog()
+	if err != nil {
+		return err
+	}
+	noInput, err := os.Open(os.DevNull)
+	if err != nil {
+		return err
+	}
+
+	// Amazon's library passes these two files to a credential helper, which must not read the launcher's requests.
+	requests := os.Stdin
+	stderr := os.Stderr
+	os.Stdin = noInput
+	os.Stderr = helpers.File
+	defer func() { os.Stderr = stderr }()
+
+	return plugin.ServeCloud(ctx, requests, os.Stdout, func(ctx context.Context, u *url.URL, ask gat.Asker) (iaas.Cloud, error) {
+		c, err := sdk.Open(ctx, u, ask, helpers)
 		if err != nil {
 			return nil, err
 		}
@@ -53,7 +74,7 @@ func run(ctx context.Context, args []string) error {
 func printPrices(ctx context.Context, regions []string) error {
 	text := ec2.TableHead(time.Now().Format(time.DateOnly))
 	for _, region := range regions {
-		c, err := sdk.Open(ctx, &url.URL{Host: region}, nil)
+		c, err := sdk.Open(ctx, &url.URL{Host: region}, nil, nil)
 		if err != nil {
 			return err
 		}

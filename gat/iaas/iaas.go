@@ -15,6 +15,8 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"path"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -67,6 +69,16 @@ type Query struct {
 	Priced  bool     `json:"priced,omitempty"` // the user has specified the instances' price
 	Rights  bool     `json:"rights,omitempty"` // also check that the account has all permissions that a run needs
 	Rules   Rules    `json:"rules,omitzero"`
+
+	// Sample is the instance for which Rights are checked, because a policy may depend on its type, image or disk.
+	Sample Sample `json:"sample,omitzero"`
+}
+
+// A Sample describes an instance that a run would rent.
+type Sample struct {
+	Type string `json:"type"`
+	Arch string `json:"arch"`
+	GiB  int    `json:"gib"`
 }
 
 // Rules are the settings that an institution's account may require of every instance.
@@ -93,6 +105,8 @@ type Catalogue struct {
 	// only once even if it is sent repeatedly.
 	Fleets bool `json:"fleets"`
 
+	Traits []Trait `json:"traits,omitempty"` // also for types that Types lacks
+
 	Warnings   []string `json:"warnings,omitempty"`   // settings that will probably prevent instances from working
 	Unverified []string `json:"unverified,omitempty"` // permissions that [Query.Rights] could not check
 }
@@ -107,6 +121,23 @@ type Type struct {
 	Price  Money  `json:"price"` // on-demand price per hour; 0 means unknown
 
 	Special bool `json:"special,omitempty"` // used only if the user names this type
+}
+
+// A Trait describes instance types that boot or run more slowly than others.
+type Trait struct {
+	Types    string        `json:"types"`                 // a pattern for their names, as for [path.Match]
+	PowerOn  time.Duration `json:"power_on_ns,omitempty"` // how long they may take until their operating system starts
+	Baseline float64       `json:"baseline,omitempty"`    // the percentage of each core that they may use; 0 means all
+}
+
+// TraitOf returns the first of the traits that applies to an instance type, or the zero value.
+func TraitOf(traits []Trait, name string) Trait {
+	for _, t := range traits {
+		if ok, _ := path.Match(t.Types, name); ok { // an invalid pattern matches nothing
+			return t
+		}
+	}
+	return Trait{}
 }
 
 // An Image is a boot image for instances.
@@ -219,6 +250,7 @@ type Cause string
 // The causes after which another request may succeed.
 const (
 	Busy     Cause = "busy"     // the provider is busy; retry later
+	Lagging  Cause = "lagging"  // the provider does not know the order's new firewall or template yet; send the same order again
 	Capacity Cause = "capacity" // the provider has no such instances free; try another type, or switch between spot and on-demand
 	Quota    Cause = "quota"    // the account's quota is reached; ask for fewer cores, or switch between spot and on-demand
 )
@@ -227,7 +259,7 @@ const (
 const (
 	Permission   Cause = "permission"   // the credentials lack a permission, or are invalid
 	ServiceRole  Cause = "service-role" // the account lacks a role that the provider itself needs
-	FreePlan     Cause = "free-plan"    // the account's plan does not include the instance type
+	FreePlan     Cause = "free-plan"    // the account's plan does not include the instance type or the image
 	Verification Cause = "verification" // the provider has not verified the account yet
 	Encryption   Cause = "encryption"   // the key for the disks cannot be used
 	Policy       Cause = "policy"       // a policy of the account's organisation forbids the request
@@ -235,12 +267,14 @@ const (
 )
 
 // Permanent reports whether c is a refusal that no other request will avoid.
-func (c Cause) Permanent() bool { return c != "" && c != Busy && c != Capacity && c != Quota }
+func (c Cause) Permanent() bool {
+	return !slices.Contains([]Cause{"", Busy, Lagging, Capacity, Quota}, c)
+}
 
 // Progress is the state of a fleet that may lack instances.
 type Progress struct {
 	Started int     `json:"started"`          // instances that have started, including those that are not listed yet
-	Failed  bool    `json:"failed,omitempty"` // the provider has reported an error for the fleet as a whole
+	Failed  bool    `json:"failed,omitempty"` // the provider has reported an error for the fleet as a whole, and not just for one zone
 	Refusal Refusal `json:"refusal,omitzero"` // zero if the provider has given no reason so far
 }
 

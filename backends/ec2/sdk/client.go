@@ -45,19 +45,21 @@ type Client struct {
 	cfg aws.Config
 	api *api.Client
 
-	cache codeCache
+	cache   codeCache
+	helpers *ec2.HelperLog
+	created created
 
 	id atomic.Pointer[string] // the account's ID; nil until it is known
 }
 
 // Open finds the user's credentials as Amazon's own tools do. If the profile needs a one-time code, Open
-// prompts for it with ask, which may be nil.
-func Open(ctx context.Context, u *url.URL, ask gat.Asker) (*Client, error) {
+// prompts for it with ask, which may be nil. If helpers is not nil, it must collect this process's standard error.
+func Open(ctx context.Context, u *url.URL, ask gat.Asker, helpers *ec2.HelperLog) (*Client, error) {
 	at, err := ec2.Parse(u)
 	if err = cmp.Or(err, at.CheckRegion()); err != nil {
 		return nil, err
 	}
-	c := &Client{at: at}
+	c := &Client{at: at, helpers: helpers}
 	if c.cfg, err = c.logIn(ctx, ask); err != nil {
 		return nil, err
 	}
@@ -143,6 +145,9 @@ func failureOf(err error) (f ec2.Failure, ok bool) {
 
 // classify converts the error of an API call to a [gat.Error] with a class and, if possible, a hint.
 func (c *Client) classify(err error) error {
+	if failure := c.helperError(err); failure != nil {
+		return failure
+	}
 	op, ok := errors.AsType[*smithy.OperationError](err)
 	if !ok {
 		return err
@@ -183,16 +188,13 @@ func (c *Client) refusal(err error, o iaas.Order) iaas.Refusal {
 		f.Type = o.Types[0]
 	}
 	r := c.at.Refusal(f)
+	classified := c.classify(err)
 	if !ok {
-		failures := hint.Of(err)
+		failures := hint.Of(classified)
 		r = iaas.Refusal{Cause: iaas.Unknown, Text: failures.Text(), Hint: strings.Join(failures.Hints(), "; ")}
 	}
-	class := gat.ClassOf(c.classify(err))
 
-	namesNewResource := has(err, "LaunchTemplate") || (has(err, "InvalidGroup") && o.Firewall != "")
-	notVisibleYet := class == gat.NotFound && namesNewResource
-	transient := r.Cause == iaas.Unknown && class == gat.Transient
-	if notVisibleYet || transient {
+	if r.Cause == iaas.Unknown && gat.ClassOf(classified) == gat.Transient {
 		r.Cause = iaas.Busy
 	}
 	return r

@@ -36,7 +36,7 @@ func filter(name string, values ...string) types.Filter {
 
 // Describe implements [iaas.Cloud].
 func (c *Client) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, error) {
-	cat := iaas.Catalogue{Fees: c.at.Fees(), Images: make(map[string]iaas.Image)}
+	cat := iaas.Catalogue{Fees: c.at.Fees(), Traits: ec2.Traits(), Images: make(map[string]iaas.Image)}
 	for _, step := range []func(context.Context, iaas.Query, *iaas.Catalogue) error{c.subnets, c.groups, c.routes, c.images, c.types, c.fleets, c.rights} {
 		if err := step(ctx, q, &cat); err != nil {
 			return cat, c.classify(err)
@@ -298,25 +298,20 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		return nil
 	}
 
-	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool {
-		suits := len(q.Types) > 0 || (!t.Special && t.GPUs > 0 == q.GPU)
-		return cat.Images[t.Arch].ID != "" && suits
-	})
-	if c.at.Endpoint != "" || at < 0 {
+	if c.at.Endpoint != "" || q.Sample.Type == "" {
 		cat.Unverified = []string{"all permissions to create and remove resources"}
 		return nil
 	}
 
 	const none = "-00000000000000000"
-	t := cat.Types[at]
 	dry := aws.Bool(true)
 	group := aws.String("sg" + none)
 	o := iaas.Order{
 		Tags:    iaas.Tags{Run: "check", Expires: time.Now().Add(time.Minute)},
 		Count:   1,
-		Types:   []string{t.Name},
-		Image:   cat.Images[t.Arch],
-		GiB:     cat.Images[t.Arch].GiB,
+		Types:   []string{q.Sample.Type},
+		Image:   cat.Images[q.Sample.Arch],
+		GiB:     q.Sample.GiB,
 		Subnets: cat.Subnets,
 		Rules:   q.Rules,
 	}

@@ -30,9 +30,11 @@ func (c *Client) Explain(ctx context.Context, fleet string) (p iaas.Progress, er
 	}
 
 	instanceType := ""
+	started := 0
+	hasError := false
 	for _, f := range fleets.Fleets {
-		p.Started = int(aws.ToFloat64(f.FulfilledCapacity))
-		p.Failed = f.ActivityStatus == types.FleetActivityStatusError
+		started = int(aws.ToFloat64(f.FulfilledCapacity))
+		hasError = f.ActivityStatus == types.FleetActivityStatusError
 		if len(f.LaunchTemplateConfigs) > 0 && len(f.LaunchTemplateConfigs[0].Overrides) > 0 {
 			instanceType = string(f.LaunchTemplateConfigs[0].Overrides[0].InstanceType)
 		}
@@ -56,7 +58,8 @@ func (c *Client) Explain(ctx context.Context, fleet string) (p iaas.Progress, er
 		}
 	}
 
-	p.Refusal = c.at.FleetRefusal(history)
+	p = c.at.FleetProgress(history, hasError)
+	p.Started = started
 	return p, nil
 }
 

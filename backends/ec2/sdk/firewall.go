@@ -49,12 +49,15 @@ func (c *Client) admit(ctx context.Context, f *iaas.Firewall) error {
 		group := found.SecurityGroups[at]
 		f.ID = aws.ToString(group.GroupId)
 		rules = group.IpPermissions
+	} else if id, ok := c.created.recent(f.Name()); ok {
+		f.ID = id
 	} else {
 		made, err := c.api.CreateSecurityGroup(ctx, groupInput(*f))
 		if err != nil {
 			return err
 		}
 		f.ID = aws.ToString(made.GroupId)
+		c.created.add(f.Name(), f.ID)
 	}
 
 	missing := make(map[string]bool)

@@ -5,7 +5,6 @@ package sdk
 import (
 	"context"
 	"encoding/base64"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	api "github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 
+	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -28,11 +28,14 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 	}
 
 	if o.Fleet {
-		switch out, err := c.api.CreateLaunchTemplate(ctx, templateInput(o)); {
-		case err == nil && out.LaunchTemplate != nil:
-			made(iaas.KindTemplate, out.LaunchTemplate.LaunchTemplateId)
-		case err != nil && !has(err, "AlreadyExists"):
-			return iaas.Answer{Refusal: c.refusal(err, o)}, nil
+		if _, exists := c.created.recent(o.Name()); !exists {
+			switch out, err := c.api.CreateLaunchTemplate(ctx, templateInput(o)); {
+			case err == nil && out.LaunchTemplate != nil:
+				made(iaas.KindTemplate, out.LaunchTemplate.LaunchTemplateId)
+				c.created.add(o.Name(), aws.ToString(out.LaunchTemplate.LaunchTemplateId))
+			case err != nil && !has(err, "AlreadyExists"):
+				return iaas.Answer{Refusal: c.refusal(err, o)}, nil
+			}
 		}
 		var out *api.CreateFleetOutput
 		if out, err = c.api.CreateFleet(ctx, fleetInput(o), once); err == nil {
@@ -54,11 +57,9 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 	return a, c.classify(err)
 }
 
-var burstable = regexp.MustCompile(`^t[2-9]`)
-
 // credits prevents burstable instance types from buying CPU credits on top of their hourly price.
 func credits(o iaas.Order) *types.CreditSpecificationRequest {
-	if slices.ContainsFunc(o.Types, burstable.MatchString) {
+	if slices.ContainsFunc(o.Types, ec2.Burstable) {
 		return &types.CreditSpecificationRequest{CpuCredits: aws.String("standard")}
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -26,6 +27,10 @@ import (
 const (
 	roleDuration   = time.Hour       // validity of a role's credentials, unless the profile sets duration_seconds
 	minCachedValid = 5 * time.Minute // cached credentials are used only if they remain valid for this long
+
+	// helperTimeout limits a credential_process. It ends before the launcher gives up on the call, so that the helper's
+	// message reaches the user.
+	helperTimeout = 50 * time.Second
 )
 
 var errNoPrompt = errors.New("the profile needs a one-time code (MFA), but the user cannot be prompted now")
@@ -36,11 +41,12 @@ var errNoPrompt = errors.New("the profile needs a one-time code (MFA), but the u
 // Denied, and the launcher logs in again.
 func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 	at := c.at
-	profile := cmp.Or(at.Profile, os.Getenv("AWS_PROFILE"), "default")
+	profile := c.profile()
 	var returned atomic.Bool
 	defer returned.Store(true)
 
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithRegion(at.Region), config.WithSharedConfigProfile(at.Profile),
+		config.WithProcessCredentialOptions(func(o *processcreds.Options) { o.Timeout = helperTimeout }),
 		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
 			o.Duration = cmp.Or(o.Duration, roleDuration)
 			device := aws.ToString(o.SerialNumber)
@@ -69,6 +75,10 @@ func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 		}
 	}
 
+	if failure := c.helperError(err); failure != nil {
+		return cfg, failure
+	}
+
 	e := &gat.Error{Class: gat.Denied, Err: fmt.Errorf("cannot log in with profile %q: %w", profile, err)}
 	shared := sharedConfig(cfg)
 	sourceUsesSSO := shared.Source != nil && shared.Source.SSOAccountID != ""
@@ -84,6 +94,21 @@ func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 			cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"), cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config"), err)
 	}
 	return cfg, e
+}
+
+func (c *Client) profile() string { return cmp.Or(c.at.Profile, os.Getenv("AWS_PROFILE"), "default") }
+
+// helperError explains err if a credential_process has caused it. Otherwise it returns nil.
+func (c *Client) helperError(err error) error {
+	if _, ok := errors.AsType[*processcreds.ProviderError](err); !ok {
+		return nil
+	}
+
+	return &gat.Error{
+		Class: gat.Denied,
+		Hint:  "run " + exportCommand(usershell.Current(), c.profile()) + " in a terminal, and remove the key profile",
+		Err:   fmt.Errorf("cannot log in with profile %q: %w", c.profile(), c.helpers.Explain(err)),
+	}
 }
 
 // sharedConfig returns the profile that cfg was loaded from, or the zero value.

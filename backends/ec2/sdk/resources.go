@@ -155,6 +155,8 @@ func (c *Client) Remove(ctx context.Context, resources []iaas.Resource) error {
 }
 
 func (c *Client) remove(ctx context.Context, t iaas.Resource) (err error) {
+	c.created.forget(t.ID)
+
 	switch t.Kind {
 	case iaas.KindFleet:
 		out, err := c.api.DeleteFleets(ctx, &api.DeleteFleetsInput{FleetIds: []string{t.ID}, TerminateInstances: aws.Bool(true)})

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Credentials that the cloud accepts or issues.
@@ -68,16 +69,34 @@ type fleet struct {
 	instanceType string
 	started      int
 	code, text   string // why the other instances did not start
+	made         time.Time
+	oneZone      bool // the error concerns only one zone
+	noHistory    bool
+}
+
+// fleet returns the state in which the API shows a fleet now.
+func (c *Cloud) fleet(id string) fleet {
+	f := c.fleets[id]
+	age := time.Since(f.made)
+	f.noHistory = age < c.faults.History
+	if c.faults.FullZone && age < c.faults.Lag {
+		f.started = 0
+		f.oneZone = true
+		f.code = "InsufficientInstanceCapacity"
+		f.text = Message(f.code)
+	}
+	return f
 }
 
 // fill reduces the size of the fleet that q requests to the number of instances that the account may start.
 func (c *Cloud) fill(q url.Values) fleet {
 	const target = "TargetCapacitySpecification.TotalTargetCapacity"
-	f := fleet{instanceType: q.Get("LaunchTemplateConfigs.1.Overrides.1.InstanceType")}
+	f := fleet{instanceType: q.Get("LaunchTemplateConfigs.1.Overrides.1.InstanceType"), made: time.Now()}
 	f.started, _ = strconv.Atoi(q.Get(target))
 	free := c.faults.Quota
 	for _, in := range c.instances {
-		if in.Ended == "" && !in.Spot {
+		counts := in.Ended == "" || time.Since(in.ended) < c.faults.Release
+		if counts && !in.Spot {
 			free -= in.cores
 		}
 	}
@@ -114,7 +133,12 @@ func (f fleet) history() answer {
 	records := record("fleet-change", "active", "")
 	if f.code != "" {
 		records += record("error", "spotFleetRequestConfigurationInvalid", fmt.Sprintf("%s: %s (Error Code: %s)", f.instanceType, f.text, f.code))
+	}
+	if f.code != "" && !f.oneZone {
 		records += record("error", "allLaunchSpecsTemporarilyBlacklisted", "")
+	}
+	if f.noHistory {
+		records = ""
 	}
 	return answer{http.StatusOK, "<DescribeFleetHistoryResponse><historyRecordSet>" + records + "</historyRecordSet></DescribeFleetHistoryResponse>"}
 }

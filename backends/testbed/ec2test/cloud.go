@@ -2,8 +2,8 @@
 // API. A proxy in front of moto adds the behaviour that moto lacks, and boots each instance as a testbed
 // host.
 //
-// The proxy listens in the testbed's isolated network. A program that a test runs on the testbed's client
-// therefore cannot reach a real provider.
+// The proxy listens on the loopback interface of the testbed's client, whose network is isolated. A program that a
+// test runs there cannot reach a real provider.
 //
 // Where Amazon answers otherwise than moto, the proxy follows Amazon's documentation and the messages in public
 // reports. Instances have no Java or Python, and their security group filters connections to their public address.
@@ -49,6 +49,7 @@ type Cloud struct {
 	fleets    map[string]fleet  // by ID
 	instances []*Instance
 	booted    int
+	created   map[string]time.Time // when each launch template (by name) and security group (by ID) was created
 }
 
 // Faults describes the faults that a cloud injects. The zero value injects none.
@@ -67,8 +68,10 @@ type Faults struct {
 	NoExpiry    bool // fleets do not terminate their instances when they expire
 	IgnoreGroup bool // instances get a default security group that admits everything
 
-	Lag   time.Duration // the API reports new instances as nonexistent for this long
+	Delays
 	Ahead time.Duration // how far the cloud's clock is ahead
+
+	FullZone bool // until its instances are listed, a fleet has the status error, because one zone lacks capacity
 
 	OtherAccount bool // all credentials belong to another account
 }
@@ -85,6 +88,8 @@ type Instance struct {
 	Ended  string // how the instance ended: "api", "poweroff", "expiry" or the code of Faults.Die; empty while it runs
 
 	made, expires time.Time
+	ended         time.Time
+	powerOn       func() error // boots the instance after Delays.Boot; nil once it was called
 	group         string
 	cores         int
 	private       bool
@@ -95,11 +100,11 @@ type Instance struct {
 // Start starts a cloud in a grid and stops it when the test ends.
 func Start(t testing.TB, grid *testbed.Grid, faults Faults) *Cloud {
 	t.Helper()
-	c := &Cloud{t: t, grid: grid, faults: faults, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer), fleets: make(map[string]fleet)}
+	c := &Cloud{t: t, grid: grid, faults: faults, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer), fleets: make(map[string]fleet), created: make(map[string]time.Time)}
 	var l net.Listener
 	var err error
 	if c.moto, err = moto(); err == nil {
-		err = grid.Plain.InNetwork(func() (err error) { l, err = net.Listen("tcp", grid.Plain.Addr+":0"); return err })
+		l, err = grid.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -155,6 +160,7 @@ func (in *Instance) end(by string) {
 	if in.Ended == "" {
 		in.console = in.readConsole()
 		in.Ended = by
+		in.ended = time.Now()
 		if in.remove != nil {
 			in.remove()
 		}
@@ -176,6 +182,12 @@ func (c *Cloud) step() {
 	for _, in := range c.instances {
 		switch {
 		case in.Ended != "":
+			continue
+		case in.powerOn != nil && time.Since(in.made) >= c.faults.Boot:
+			if err := in.powerOn(); err != nil {
+				c.t.Error(err)
+			}
+			in.powerOn = nil
 			continue
 		case in.Host != nil && PoweredOff(in.Host):
 			in.end("poweroff")
@@ -252,8 +264,18 @@ func (c *Cloud) boot(in *Instance, q url.Values) error {
 	if _, err := in.Host.Exec(ctx, "sh", "-ec", c.packetFilter(in)+c.faults.Setup); err != nil {
 		return err
 	}
-	in.Booted = time.Now()
-	return Boot(ctx, in.Host, data)
+
+	powerOn := func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		in.Booted = time.Now()
+		return Boot(ctx, in.Host, data)
+	}
+	if c.faults.Boot > 0 {
+		in.powerOn = powerOn
+		return nil
+	}
+	return powerOn()
 }
 
 // Bastion starts a host that has a public address and can reach the private addresses of instances.

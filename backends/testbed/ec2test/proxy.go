@@ -135,12 +135,14 @@ func (c *Cloud) answer(q url.Values) answer {
 			SSOKey, time.Now().Add(time.Hour).UnixMilli())}
 	case action == "AssumeRole" && q.Get("TokenCode") != MFACode:
 		return answer{http.StatusForbidden, "<ErrorResponse><Error><Code>AccessDenied</Code><Message>MultiFactorAuthentication failed with invalid MFA one time pass code.</Message></Error></ErrorResponse>"}
+	case c.unknownResource(q) != "" && !q.Has("DryRun"):
+		return refuse(c.unknownResource(q))
 	case action == "CreateFleet" && !q.Has("DryRun"):
 		created = c.fill(q)
 	case action == "DescribeFleets" && q.Has("FleetId.1"):
-		return c.fleets[q.Get("FleetId.1")].describe()
+		return c.fleet(q.Get("FleetId.1")).describe()
 	case action == "DescribeFleetHistory":
-		return c.fleets[q.Get("FleetId")].history()
+		return c.fleet(q.Get("FleetId")).history()
 	case action == "DescribeRouteTables":
 		return routeTable(c.faults.Route)
 	case action == "GetConsoleOutput":
@@ -151,7 +153,12 @@ func (c *Cloud) answer(q url.Values) answer {
 		return refuse("DependencyViolation")
 	}
 	a := c.forward(c.account, q)
+	c.noteCreation(q, a)
 	switch action {
+	case "DescribeSecurityGroups", "DescribeLaunchTemplates":
+		if c.listsNewResource(a) {
+			a.body = "<" + action + "Response/>"
+		}
 	case "DescribeInstances":
 		a.body = c.rewrite(a.body)
 	case "CreateFleet", "RunInstances", "TerminateInstances", "DeleteFleets":

@@ -104,3 +104,23 @@ sso_region = eu-west-1
 		t.Error("the credentials from SSO were not used")
 	}
 }
+
+// A credential_process gets no input, its message is shown, and its output is not.
+func TestCredentialHelper(t *testing.T) {
+	u := newUser(t, ec2test.Faults{NoBoot: true})
+	const keys = `{"Version": 1, "AccessKeyId": "test", "SecretAccessKey": "hunter2"}`
+	u.write(u.home()+"/.aws/config", "[profile vault]\ncredential_process = sh "+u.dir+"/helper\n")
+	u.sites(`profile = "vault"`)
+
+	u.write(u.dir+"/helper", "cat >/dev/null; echo '"+keys+"'")
+	u.start("sites check").end(0)
+
+	u.write(u.dir+"/helper", "printf 'Enter the code: ' >&2; read -r code || exit 3")
+	u.start("sites check").end(1, "Enter the code", "exit status 3", "export-credentials --profile vault")
+
+	u.write(u.dir+"/helper", "echo Welcome; echo '"+keys+"'")
+	check := u.start("sites check")
+	if check.end(1, "credential_process"); strings.Contains(check.output(), "hunter2") {
+		t.Error("the output has the secret key")
+	}
+}

@@ -2,6 +2,7 @@ package clouds_test
 
 import (
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"regexp"
@@ -277,4 +278,20 @@ func TestDeepCheck(t *testing.T) {
 			u.clean(1)
 		})
 	}
+}
+
+func TestCheckUnderPolicyForTypes(t *testing.T) {
+	denyAllBut := func(allowed string) ec2test.Faults {
+		return ec2test.Faults{Fail: func(q url.Values) string {
+			if q.Get("Action") == "RunInstances" && q.Get("InstanceType") != allowed {
+				return ec2test.Organisation
+			}
+			return ""
+		}}
+	}
+	u := newUser(t, denyAllBut("c7i.large"))
+	u.start("sites check").end(0)
+
+	u.cloud.Set(denyAllBut("m7i.large"))
+	u.start("sites check").end(1, `c7i\.large`, "service control policy")
 }

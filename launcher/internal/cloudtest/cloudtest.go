@@ -37,10 +37,14 @@ type Behavior struct {
 	ClockAhead time.Duration // difference between the provider's clock and this machine's
 	Price      iaas.Money    // replaces [Price], unless it is 0
 	Refusal    iaas.Cause    // why orders are refused
+	Traits     []iaas.Trait
 
 	ListErr   error
 	RemoveErr error
 	ReplyErr  error // returned by Launch after it has executed the order
+
+	// BeforeDescribe is called for each query. It must not call the provider.
+	BeforeDescribe func(iaas.Query)
 
 	// BeforeLaunch is called when an order arrives. It may block.
 	BeforeLaunch func(context.Context, iaas.Order)
@@ -138,14 +142,19 @@ func (*login) Close() error { return nil }
 func (*login) Explain(context.Context, string) (iaas.Progress, error)   { return iaas.Progress{}, nil }
 func (*login) Diagnose(context.Context, string) (iaas.Diagnosis, error) { return iaas.Diagnosis{}, nil }
 
-func (l *login) Describe(context.Context, iaas.Query) (iaas.Catalogue, error) {
+func (l *login) Describe(_ context.Context, q iaas.Query) (iaas.Catalogue, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.behavior.BeforeDescribe != nil {
+		l.behavior.BeforeDescribe(q)
+	}
+
 	return iaas.Catalogue{
 		Types:   []iaas.Type{{Name: "small", Arch: "amd64", Cores: 1, Memory: 8 << 30, Price: cmp.Or(l.behavior.Price, Price)}},
 		Images:  map[string]iaas.Image{"amd64": {ID: "image"}},
 		Subnets: []string{"subnet"},
 		Fees:    iaas.Fees{Out: iaas.Cent},
+		Traits:  l.behavior.Traits,
 		Fleets:  !l.behavior.NoFleets,
 	}, nil
 }

@@ -125,6 +125,9 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 		return
 	}
 	in.Resource = t
+	if t.State != iaas.Alive {
+		planner.endedAt[in.Order.Spot] = now
+	}
 
 	endsUnasked := t.State != iaas.Alive && in.state < ending
 	if endsUnasked {
@@ -503,7 +506,7 @@ func (planner *Planner) tickBooting(now time.Time, in *Instance) {
 
 	lacksAddress := !in.connectEmitted && !in.Public.IsValid()
 	addressIsLate := lacksAddress && in.lastListed.Sub(in.since) >= addressTimeout
-	loginIsLate := now.Sub(in.since) >= LoginTimeout
+	loginIsLate := now.Sub(in.since) >= LoginTimeout+planner.cfg.SlowBoot
 	if addressIsLate || loginIsLate {
 		planner.diagnose(in)
 		planner.end(in)

@@ -308,3 +308,79 @@ func TestIdleInstanceIsReleasedFirst(t *testing.T) {
 		t.Errorf("finishing instances = %q, want 1", b.finished)
 	}
 }
+
+// Amazon may not know a new launch template for five minutes; see "Eventual consistency in the Amazon EC2 API".
+func TestLaggingOrderIsRepeated(t *testing.T) {
+	for _, lag := range []time.Duration{2 * time.Second, 4 * time.Minute, time.Hour} {
+		b := newBench(five(), config(), 2)
+		known := b.now.Add(lag)
+		b.refuse = func(*budget.Order) iaas.Cause { return map[bool]iaas.Cause{true: iaas.Lagging}[b.now.Before(known)] }
+		b.hidden = true // the instances take a while, too
+		b.pass(min(lag, iaas.Lag) + time.Minute)
+		if last := b.orders[len(b.orders)-1]; last.Number != 1 || len(b.orders) > 50 {
+			t.Errorf("lag of %v: got %d calls for %d orders, want a few for one", lag, len(b.orders), last.Number)
+		}
+
+		if lag < iaas.Lag {
+			if len(b.resources) != 1 || b.Count() != 1 {
+				t.Errorf("lag of %v: %d instances have started and %d are expected, want 1", lag, len(b.resources), b.Count())
+			}
+		} else if b.MayGrow() || b.Committed() != 0 {
+			t.Errorf("MayGrow = %v, Committed = %v; want false and 0", b.MayGrow(), b.Committed())
+		}
+	}
+}
+
+func TestStoppedSiteRepeatsNoOrder(t *testing.T) {
+	b := newBench(five(), config(), 2)
+	b.Launched(b.now, b.order(t), iaas.Refusal{Cause: iaas.Lagging})
+	b.Stop(errors.New("enough"))
+	b.pass(time.Minute)
+	b.want(t, "", 0)
+	b.wantCommitted(t, 0, 0)
+}
+
+// The history of a fleet may report that its firewall does not exist.
+func TestFleetWithUnknownFirewall(t *testing.T) {
+	b := newBench(&budget.Budget{Cap: 500 * iaas.Dollar}, config(), 2)
+	b.hidden = true
+	start := b.now
+	for b.MayGrow() && b.now.Sub(start) < time.Hour {
+		b.pass(5 * time.Second)
+		if len(b.resources) == 0 {
+			continue
+		}
+		b.resources = nil
+		b.Explained(b.now, b.orders[len(b.orders)-1], iaas.Progress{Failed: true, Refusal: iaas.Refusal{Cause: iaas.Lagging}})
+	}
+
+	if took := b.now.Sub(start); took < iaas.Lag || took > 2*iaas.Lag {
+		t.Errorf("the site has tried for %v, want a little more than %v", took, iaas.Lag)
+	}
+}
+
+// Amazon counts terminated instances against the quota for a while; see "Eventual consistency in the Amazon EC2 API".
+func TestQuotaAfterTermination(t *testing.T) {
+	for _, spot := range []bool{false, true} {
+		cfg := config()
+		cfg.Spot = spot
+		b := newBench(five(), cfg, 4)
+		b.limit = new(4)
+		b.pass(time.Minute)
+
+		b.resources[1].State = iaas.Gone
+		b.RequestListing()
+		released := b.now.Add(45 * time.Second)
+		b.refuse = func(*budget.Order) iaas.Cause { return map[bool]iaas.Cause{true: iaas.Quota}[b.now.Before(released)] }
+		for range 90 {
+			b.pass(time.Second)
+			if err := b.Err(); err != nil {
+				t.Fatalf("spot %v: the site has given up: %v", spot, err)
+			}
+		}
+
+		if last := b.orders[len(b.orders)-1]; b.Count() != 2 || last.Spot != spot || len(b.orders) > 5 {
+			t.Errorf("spot %v: got %d instances after %d orders, the last with spot %v; want a replacement", spot, b.Count(), len(b.orders), last.Spot)
+		}
+	}
+}

@@ -22,12 +22,14 @@ type Order struct {
 	Extension time.Duration // the part of Lifetime that the order has only because it is for the head
 
 	at          time.Time // when the money for the order was reserved
+	sent        time.Time // when the provider could first accept the order; the timeouts for its instances start then
 	lastCall    time.Time // when the caller was last asked to send or to close the order
 	lastExplain time.Time // when the caller was last asked for the state of the order's fleet
 	instances   []*Instance
 	unseenCost  iaas.Money // money reserved for each ordered instance that no provider listing has included
 
 	waiting    bool      // the order's instances are still expected
+	lagging    bool      // the provider has refused the last call, because it does not know the order's new resources yet
 	unanswered bool      // a call that sent the order got no reply, and no later call has succeeded
 	listingGap bool      // instances may have started and ended between two listings
 	explained  bool      // the provider's reason for the missing instances has been handled
@@ -227,6 +229,7 @@ func (planner *Planner) add(now time.Time, o *Order) {
 	o.Each = planner.cfg.ceiling(o.Hourly(), o.Quote)
 	o.unseenCost = o.Each
 	o.at = now
+	o.sent = now
 	o.lastCall = now
 	o.waiting = true
 
@@ -253,11 +256,40 @@ func (planner *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == "":
 		o.unanswered = false
-	case !o.unanswered: // ignore a refusal after a call without a reply, because that call may have succeeded
-		o.waiting = false
-		o.settled = true
-		o.unseenCost = 0
+	case o.unanswered: // ignore a refusal after a call without a reply, because that call may have succeeded
+	case r.Cause == iaas.Lagging && now.Sub(o.at) < iaas.Lag:
+		// Another order would have another new template, and meet the same refusal. See TestLaggingOrderIsRepeated.
+		o.lagging = true
+	case r.Cause == iaas.Lagging:
+		o.drop()
+		planner.Stop(errors.New(r.Message()))
+	default:
+		o.drop()
 		planner.refused(now, o, r)
+	}
+}
+
+// drop releases the money of an order that the provider has certainly not executed.
+func (o *Order) drop() {
+	o.waiting = false
+	o.lagging = false
+	o.settled = true
+	o.unseenCost = 0
+}
+
+// repeatLagging sends an order again, with growing delays, until the provider knows its new resources.
+func (planner *Planner) repeatLagging(now time.Time, o *Order) {
+	if planner.err != nil || !o.waiting {
+		o.drop()
+		return
+	}
+
+	pause := min(max(o.lastCall.Sub(o.at)/2, lagPause), retryPause)
+	if now.Sub(o.lastCall) >= pause {
+		o.lagging = false
+		o.lastCall = now
+		o.sent = now
+		planner.fx.Launch = append(planner.fx.Launch, o)
 	}
 }
 
@@ -285,6 +317,13 @@ func (planner *Planner) refused(now time.Time, o *Order, r iaas.Refusal) {
 		planner.fail(o, "the provider did not start all instances, and gave no reason")
 	case r.Cause == iaas.Busy:
 		planner.pausedUntil = now.Add(retryPause)
+	case r.Cause == iaas.Lagging: // a fleet that has failed cannot be repeated, but the next one uses the same firewall
+		planner.pausedUntil = now.Add(retryPause)
+		if now.Sub(planner.orders[0].at) >= iaas.Lag {
+			planner.fail(o, r.Message())
+		}
+	case r.Cause == iaas.Quota && o.Spot && planner.releasesCores(now, o):
+		planner.pausedUntil = now.Add(releasePause)
 	case r.Cause == iaas.Capacity, r.Cause == "":
 		for _, t := range o.Types {
 			planner.noCapacityUntil[market{t.Name, o.Spot}] = now.Add(NoCapacityPause)
@@ -314,7 +353,9 @@ func (planner *Planner) tickOrder(now time.Time, o *Order) {
 	due := now.Sub(o.lastCall) >= retryPause
 	switch {
 	case o.closed: // a closed order makes no further calls
-	case o.awaited() && planner.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
+	case o.lagging:
+		planner.repeatLagging(now, o)
+	case o.awaited() && planner.listed.Sub(o.sent) >= fillTimeout, o.awaited() && now.Sub(o.sent) > iaas.Lag:
 		// The remaining instances may still start, so their money remains reserved.
 		planner.pausedUntil = now.Add(time.Second)
 		o.waiting = false
@@ -325,16 +366,16 @@ func (planner *Planner) tickOrder(now time.Time, o *Order) {
 		}
 	case o.awaited():
 		mayRepeat := o.unanswered && planner.cfg.Fleets && due
-		if mayRepeat && len(o.instances) == 0 && now.Sub(o.at) < fillTimeout {
+		if mayRepeat && len(o.instances) == 0 && now.Sub(o.sent) < fillTimeout {
 			o.lastCall = now
 			planner.fx.Launch = append(planner.fx.Launch, o)
 		}
-		explainDue := planner.listed.Sub(o.at) >= fastListInterval && now.Sub(o.lastExplain) >= explainInterval
+		explainDue := planner.listed.Sub(o.sent) >= fastListInterval && now.Sub(o.lastExplain) >= explainInterval
 		if !o.unanswered && planner.cfg.Fleets && explainDue {
 			o.lastExplain = now
 			planner.fx.Explain = append(planner.fx.Explain, o)
 		}
-	case o.unanswered && planner.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute:
+	case o.unanswered && planner.listed.Sub(o.sent) < fillTimeout+iaas.Lag+time.Minute:
 		// Do not close the order yet: the provider may have accepted it without listing it so far.
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
 		// Close the order only when all its instances are gone. Removing its fleet (the provider's group

@@ -15,6 +15,7 @@ type quota struct {
 	until   time.Time // when the estimate is dropped, because other users of the account may have released cores
 	refusal iaas.Refusal
 	warned  bool
+	brief   bool // instances that have just ended may explain the refusal
 }
 
 func (q *quota) known() bool { return !q.until.IsZero() }
@@ -57,10 +58,17 @@ func (planner *Planner) quotaAllows(t Type) int {
 	return onDemand
 }
 
+// releasesCores reports whether instances that have ended may still count against the quota for an order. Amazon counts
+// them "for a while"; see "Eventual consistency in the Amazon EC2 API".
+func (planner *Planner) releasesCores(now time.Time, o *Order) bool {
+	return now.Sub(planner.endedAt[o.Spot]) < iaas.Lag
+}
+
 // lowerQuota updates the estimate after the provider has refused the remaining instances of an order.
 //
 // The limit that the provider states is for the whole account. If it does not explain the refusal, others
-// use a part of it, and the planner finds the free part by halving its request.
+// use a part of it, and the planner finds the free part by halving its request. If those may be the site's own ended
+// instances, the estimate lasts only briefly. See TestQuotaAfterTermination.
 func (planner *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
 	used := planner.usedCores()
 	refused := o.unseen() * o.Types[0].Cores
@@ -68,13 +76,22 @@ func (planner *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
 		refused = o.Types[0].Cores
 	}
 	cores := used + refused/2
-	if r.Limit != nil && *r.Limit < used+refused {
+	exceedsLimit := r.Limit != nil && *r.Limit < used+refused
+	if exceedsLimit {
 		cores = *r.Limit
 	}
+
+	planner.quota.brief = !exceedsLimit && planner.releasesCores(now, o)
 	planner.quota.until = now.Add(NoCapacityPause)
+	if planner.quota.brief {
+		planner.quota.until = now.Add(releasePause)
+	}
 	planner.quota.cores = cores
 	planner.quota.refusal = r
-	if !planner.quota.warned && (used > 0 || planner.quotaRoom() > 0) { // otherwise the site's error says it all
+
+	hasSome := used > 0 || planner.quotaRoom() > 0 // otherwise the site's error says it all
+	isNews := !planner.quota.warned && !planner.quota.brief
+	if hasSome && isNews {
 		planner.quota.warned = true
 		planner.warn("the account's quota is too small for all instances, so fewer or smaller ones are requested: %s", r.Message())
 	}
@@ -96,7 +113,7 @@ func (planner *Planner) quotaRoom() (workers int) {
 func (planner *Planner) explainQuota(d Demand, least int) error {
 	room := planner.quotaRoom()
 	switch {
-	case room > 0 && d.More, planner.has(func(in *Instance) bool { return in.state == ending }):
+	case planner.quota.brief, room > 0 && d.More, planner.has(func(in *Instance) bool { return in.state == ending }):
 		return nil
 	case least <= 0 && planner.Count() > 0:
 		return ErrFull // the user has seen the warning about the quota

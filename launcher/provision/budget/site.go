@@ -11,7 +11,7 @@ import (
 
 // Timeouts, intervals and limits.
 const (
-	LoginTimeout    = 5 * time.Minute  // maximum time from when the provider first lists an instance until the launcher has logged in
+	LoginTimeout    = 5 * time.Minute  // maximum time from when the provider first lists an instance until the launcher has logged in; see [Config.SlowBoot]
 	JoinTimeout     = 10 * time.Minute // maximum time from the login to an instance until its pilot joins
 	NoCapacityPause = 10 * time.Minute // pause before an instance type for which the provider had no capacity is ordered again
 
@@ -19,6 +19,8 @@ const (
 	explainInterval  = 5 * time.Second  // interval between queries for the state of a fleet that lacks instances
 	fillTimeout      = 90 * time.Second // time for the instances of an order to appear in a listing
 	retryPause       = 10 * time.Second // delay between retries of a call
+	lagPause         = 2 * time.Second  // minimum delay before an order is repeated whose new resources the provider does not know yet
+	releasePause     = 30 * time.Second // delay before cores are requested again that ended instances may still have occupied
 	spotNotice       = 3 * time.Minute  // time for the provider to reclaim a spot instance
 	usualStartTime   = 2 * time.Minute  // estimate of the time from an order until its pilots join
 	listingRetention = 30 * time.Minute // minimum time that a terminated instance remains listed
@@ -60,6 +62,10 @@ type Config struct {
 	// HeadLifetime is the lifetime of the instance for the hub, as far as the other instances leave money for it. It has
 	// no effect unless it is longer than Lifetime.
 	HeadLifetime time.Duration
+
+	// SlowBoot is how much longer than others the site's instances may take until they accept a login. It is not saved,
+	// because a launcher that takes over has another timeout; see tickAdopted.
+	SlowBoot time.Duration `json:"-"`
 }
 
 // A Size has the limits of a site. Its fields are those of [Config].
@@ -139,7 +145,8 @@ type Planner struct {
 	pausedUntil           time.Time
 	noCapacityUntil       map[market]time.Time // when each instance type (spot or on-demand) that had no capacity may be ordered again
 	quota                 quota
-	wanted                []wantedAt // the recent peaks of the demand: each is later and lower than the one before
+	endedAt               map[bool]time.Time // when a spot (true) or on-demand instance was last listed as ending
+	wanted                []wantedAt         // the recent peaks of the demand: each is later and lower than the one before
 	failures              int
 	proven                bool  // a pilot has joined, so the site's settings work
 	firstFailure          error // why an instance failed while the site was not proven
@@ -166,7 +173,7 @@ func (b *Budget) Add(cfg Config) *Planner {
 	cfg.Types = slices.DeleteFunc(slices.Clone(cfg.Types), func(t Type) bool { return t.Hourly <= 0 || t.Workers <= 0 || t.Cores <= 0 })
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.MinLifetime = max(cfg.MinLifetime, time.Second)
-	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), noCapacityUntil: make(map[market]time.Time)}
+	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), noCapacityUntil: make(map[market]time.Time), endedAt: make(map[bool]time.Time)}
 	s.own = Size{Instances: cfg.Instances, Workers: cfg.Workers}
 	s.orderable = s.Quote(1, 1).workers() // set now, so that more expensive sites wait for this site even before its first Tick
 	b.sites = append(b.sites, s)
@@ -289,7 +296,7 @@ func (planner *Planner) RentingUntil() (until time.Time, renting bool) {
 			last = o.at
 		}
 	}
-	return last.Add(usualStartTime), !last.IsZero()
+	return last.Add(usualStartTime + planner.cfg.SlowBoot), !last.IsZero()
 }
 
 // Count returns how many instances are ordered or in use.

@@ -92,6 +92,7 @@ func (b *Budget) TakeOver(saved SavedPlanner, l iaas.Listing, head string) (*Pla
 	for _, s := range saved.Orders {
 		o := &s.Order
 		o.at = s.At
+		o.sent = s.At
 		o.unseenCost = s.UnseenCost
 		o.settled = true // an instance that is no longer listed may have used all its money
 		o.waiting = l.Now.Sub(o.at) < fillTimeout && o.unseenCost > 0

@@ -28,8 +28,9 @@ func (renter *Renter) diagnose(ctx context.Context, in *budget.Instance) string 
 	// An instance powers off if nobody logs in, possibly just before the launcher gives up.
 	x := renter.instances[in.ID]
 	neverLoggedIn := x != nil && !x.loggedIn.Load()
-	if in.State == iaas.Alive || (neverLoggedIn && time.Since(x.listedAt) > budget.LoginTimeout-time.Minute) {
-		failure := fmt.Sprintf("no SSH login to instance %s succeeded within %s", in.ID, format.FormatDuration(budget.LoginTimeout))
+	timeout := budget.LoginTimeout + renter.offer.config.SlowBoot
+	if in.State == iaas.Alive || (neverLoggedIn && time.Since(x.listedAt) > timeout-time.Minute) {
+		failure := fmt.Sprintf("no SSH login to instance %s succeeded within %s", in.ID, format.FormatDuration(timeout))
 		if x == nil {
 			return hint.Add(fmt.Sprintf("instance %s got no public address", in.ID),
 				fmt.Sprintf("use its private address with --set %[1]s.private=true, or through a jump host with --set %[1]s.jump=HOST", renter.config.Name))
@@ -105,7 +106,7 @@ func describeConsole(d iaas.Diagnosis) (text string, scriptRan bool) {
 // warnIfUnreachable warns once if the first login to an instance takes unusually long.
 func (renter *Renter) warnIfUnreachable(ctx context.Context) {
 	for id, x := range renter.instances {
-		if !renter.warnedOfLogin && !x.loggedIn.Load() && time.Since(x.listedAt) > slowLogin {
+		if !renter.warnedOfLogin && !x.loggedIn.Load() && time.Since(x.listedAt) > slowLogin+renter.offer.config.SlowBoot {
 			renter.warnedOfLogin = true
 			renter.warn(renter.explainUnreachable(ctx, id, "still cannot log in to instance "+id))
 		}

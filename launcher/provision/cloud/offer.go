@@ -30,6 +30,8 @@ const (
 	defaultLifetime = 4 * time.Hour
 	lifetimeMargin  = 15 * time.Minute // added to a job's wall time to get an instance's lifetime; also the shortest useful lifetime
 	bootTime        = 8 * time.Minute  // minimum time by which an instance's lifetime must exceed the job's wall time, for booting and shutting down
+	throttledBoot   = 10 * time.Minute // additional time for the boot script on an instance that gets only a part of its cores
+	maxPowerOn      = 20 * time.Minute // limit for [iaas.Trait.PowerOn]
 	systemGiB       = 8
 	gpuImageGiB     = 75 // size of the default image for GPUs, for plans that do not ask the provider
 	defaultScratch  = 20 << 30
@@ -46,7 +48,32 @@ func queryOf(site *sites.Site, job sites.Needs) iaas.Query {
 type offer struct {
 	iaas.Catalogue
 	config budget.Config
-	gib    int // size of each disk in GiB
+	gib    int           // size of each disk in GiB
+	setup  time.Duration // the part of config.SlowBoot during which the boot script runs
+}
+
+// allowSlowBoot gives all instances the time that the slowest of the named types needs. Other types are never slow.
+func (o *offer) allowSlowBoot(names []string) {
+	var powerOn time.Duration
+	for _, name := range names {
+		trait := iaas.TraitOf(o.Traits, name)
+		powerOn = max(powerOn, min(trait.PowerOn, maxPowerOn))
+		if trait.Baseline > 0 {
+			o.setup = throttledBoot
+		}
+	}
+	o.config.SlowBoot = powerOn + o.setup
+}
+
+// throttled returns a warning for each of the offered types that gets only a part of its cores.
+func (o offer) throttled() (warnings []string) {
+	for _, t := range o.config.Types {
+		if baseline := iaas.TraitOf(o.Traits, t.Name).Baseline; baseline > 0 {
+			text := fmt.Sprintf("%s is burstable, and runs at its baseline of %g%% of each core, because the spending cap would not cover CPU credits", t.Name, baseline)
+			warnings = append(warnings, hint.Add(text, "for full speed, choose another type, such as --set type=c7i-flex.large"))
+		}
+	}
+	return warnings
 }
 
 // offerOf chooses the instance types that suit a job. If the catalogue lists no images, it does not check
@@ -76,10 +103,11 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	}}
 
 	cfg := &o.config
-	cfg.MinLifetime = min(cfg.Lifetime, lifetimeMargin)
+	o.allowSlowBoot(c.Types)
+	cfg.MinLifetime = min(cfg.Lifetime, lifetimeMargin+cfg.SlowBoot)
 	if job.Walltime > 0 {
-		cfg.Lifetime = cmp.Or(c.Lifetime, job.Walltime+lifetimeMargin)
-		cfg.MinLifetime = job.Walltime + bootTime
+		cfg.Lifetime = cmp.Or(c.Lifetime, job.Walltime+lifetimeMargin+cfg.SlowBoot)
+		cfg.MinLifetime = job.Walltime + bootTime + cfg.SlowBoot
 	}
 	if c.Lifetime == 0 {
 		cfg.HeadLifetime = min(cmp.Or(site.Lease, a.Lease), ca.MaxAbsence)
@@ -228,12 +256,13 @@ func (o offer) extras() string {
 
 const withoutFleets = `only timers inside the instances enforce the spending cap: an instance that hangs or never runs its user-data costs money until this run or "zorilla gc" terminates it`
 
-// warningsOf returns the warnings for the user about a provider's catalogue.
-func warningsOf(cat iaas.Catalogue) []string {
-	if !cat.Fleets {
-		return append(cat.Warnings, "the provider does not support fleets, so "+withoutFleets)
+// warnings returns the warnings for the user about the provider and the offered types.
+func (o offer) warnings() []string {
+	list := slices.Concat(o.Warnings, o.throttled())
+	if !o.Fleets {
+		list = append(list, "the provider does not support fleets, so "+withoutFleets)
 	}
-	return cat.Warnings
+	return list
 }
 
 // limitOf returns the lower of the site's spending cap and the run's cap, all. A cap of zero is not set.
@@ -310,6 +339,9 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		step("prices are from %s, and include %s", o.Source, o.extras())
 	}
 
+	for _, text := range o.throttled() {
+		mainStep("%s", text)
+	}
 	if c := site.Cloud; c.Image == "" && queryOf(site, job).GPU {
 		step("boot Amazon's Deep Learning Base image, which has the GPU drivers")
 	}
@@ -333,7 +365,6 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 // site, and the permissions that it could not verify. It creates nothing.
 func (c *Client) Check(ctx context.Context, cfg gat.SiteConfig, site *sites.Site) (notes, unverified []string, err error) {
 	q := queryOf(site, sites.Needs{})
-	q.Rights = true
 	cat, err := call(ctx, c, iaas.Cloud.Describe, q)
 	if err != nil {
 		return nil, nil, err
@@ -343,6 +374,15 @@ func (c *Client) Check(ctx context.Context, cfg gat.SiteConfig, site *sites.Site
 	o, err := new(Account).offerOf(&request, cat)
 	if err != nil {
 		return nil, nil, err
+	}
+
+	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
+	q.Rights = true
+	q.Sample = iaas.Sample{Type: t.Name, Arch: t.Arch, GiB: o.gib}
+	q.Priced = true // the prices are known by now
+	tried, err := call(ctx, c, iaas.Cloud.Describe, q)
+	if err != nil {
+		return nil, nil, fmt.Errorf("check the permissions for an instance of %s: %w", t.Name, err)
 	}
 
 	jump, err := logInToJump(ctx, cfg, site)
@@ -358,12 +398,11 @@ func (c *Client) Check(ctx context.Context, cfg gat.SiteConfig, site *sites.Site
 		return nil, nil, err
 	}
 
-	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	notes = append(notes, fmt.Sprintf("%s costs %v an hour including %s (price from %s), and boots image %q", t.Name, t.Hourly, o.extras(), o.Source, cat.Images[t.Arch].Name))
-	notes = append(notes, warningsOf(cat)...)
+	notes = append(notes, o.warnings()...)
 	if n := len(slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.Kind != iaas.KindInstance || t.State == iaas.Gone })); n > 0 {
 		text := fmt.Sprintf("Zorilla runs currently rent %d %s there", n, format.Plural(n, "instance"))
 		notes = append(notes, hint.Add(text, "run zorilla gc to list their owners"))
 	}
-	return notes, cat.Unverified, nil
+	return notes, tried.Unverified, nil
 }

@@ -1,12 +1,17 @@
 package cloud
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -117,4 +122,81 @@ func TestHeadLifetimeFollowsLease(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, o.config.HeadLifetime, c.want)
 		}
 	}
+}
+
+// The EC2 User Guide allows a bare-metal instance 20 minutes until it is reachable. A burstable one runs the boot script
+// at a fraction of the usual speed.
+func TestSlowTypesGetTimeToBoot(t *testing.T) {
+	for name, c := range map[string]struct {
+		trait       iaas.Trait
+		wait, timer time.Duration // for a login: by the launcher, and by the boot script
+	}{
+		"bare metal": {iaas.Trait{Types: "sm*", PowerOn: 20 * time.Minute}, 25 * time.Minute, 5 * time.Minute},
+		"burstable":  {iaas.Trait{Types: "sm*", Baseline: 20}, 15 * time.Minute, 15 * time.Minute},
+		"other":      {iaas.Trait{Types: "large", Baseline: 20}, 5 * time.Minute, 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.provider.Set(cloudtest.Behavior{Traits: []iaas.Trait{c.trait}})
+				w.site.Cloud.Types = []string{"small"}
+				w.account.Job.Walltime = time.Hour
+				w.machine.Fault(gat.OpLogIn, -1, gatmem.Hang)
+				must(t, w.start(1))
+
+				order := w.provider.Orders()[0]
+				if want := fmt.Sprintf(" login=%.0f ", c.timer.Seconds()); !strings.Contains(string(order.UserData), want) {
+					t.Errorf("the boot script lacks %q", want)
+				}
+				if left := time.Until(order.Expires); left < time.Hour+c.wait {
+					t.Errorf("the instance has %v for its boot and a job of an hour", left)
+				}
+				if got := w.warned("20%"); got != (name == "burstable") {
+					t.Errorf("a warning names the baseline: %v", got)
+				}
+
+				pass(c.trait.PowerOn)
+				if w.warned("allow=") {
+					t.Error("a warning blames the firewall while the instance may still boot")
+				}
+				pass(c.wait - c.trait.PowerOn - time.Minute)
+				w.want(1, 1)
+				pass(2 * time.Minute)
+				w.want(1, 0)
+			})
+		})
+	}
+}
+
+func TestTrialOutlastsSlowBoot(t *testing.T) {
+	catalogue := iaas.Catalogue{Types: []iaas.Type{{Name: "metal", Arch: "amd64", Cores: 1, Price: 1}}, Traits: []iaas.Trait{{Types: "metal", PowerOn: time.Hour}}}
+	site := &sites.Site{Cloud: sites.Cloud{Types: []string{"metal"}}}
+	o, err := (&Account{Trial: new(Trial)}).offerOf(&sites.PilotRequest{Site: site}, catalogue)
+	must(t, err)
+
+	if got := o.config.Lifetime; got <= maxPowerOn+trialWindow || got > TrialTime {
+		t.Errorf("the trial lasts %v", got)
+	}
+}
+
+// A policy may allow only some types or sizes of disk, with the condition keys ec2:InstanceType and ec2:VolumeSize.
+func TestCheckTriesWhatARunRents(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var tried iaas.Sample
+		w.provider.Set(cloudtest.Behavior{BeforeDescribe: func(q iaas.Query) {
+			if q.Rights {
+				tried = q.Sample
+			}
+		}})
+		client, err := Open(t.Context(), w.config, w.site.Name, w.site.URLs[0], nil)
+		must(t, err)
+		defer client.Close()
+		_, _, err = client.Check(t.Context(), w.config, w.site)
+		must(t, err)
+
+		must(t, w.start(1))
+		order := w.provider.Orders()[0]
+		if want := (iaas.Sample{Type: order.Types[0], Arch: "amd64", GiB: order.GiB}); tried != want {
+			t.Errorf("the check tried %+v, want %+v", tried, want)
+		}
+	})
 }

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	trialExpiry  = 5 * time.Minute // the longest time until the fleet of a trial expires
+	trialExpiry  = 5 * time.Minute // the longest time until the fleet of a trial expires, unless its type boots slowly
 	trialWindow  = budget.Slack    // how much later the instance's own lifetime ends
 	trialTraffic = 20e6            // bytes that the instance may send
 
@@ -34,7 +34,7 @@ const (
 	closedPortTimeout = 3 * time.Second
 
 	// TrialTime is the longest time that the instance of a [Trial] runs.
-	TrialTime = trialExpiry + trialWindow
+	TrialTime = maxPowerOn + throttledBoot + trialExpiry + trialWindow
 )
 
 // A Trial tests two properties on which the spending cap and the security of instances depend, and which
@@ -66,7 +66,7 @@ type finding struct {
 
 // configure restricts a site to one on-demand instance. A short lifetime in the site's settings shortens the trial.
 func (*Trial) configure(cfg *budget.Config) {
-	cfg.Lifetime = min(cfg.Lifetime, trialExpiry) + trialWindow
+	cfg.Lifetime = cfg.SlowBoot + min(cfg.Lifetime, trialExpiry) + trialWindow
 	cfg.MinLifetime = cfg.Lifetime
 	cfg.Idle = cfg.Lifetime
 	cfg.HeadLifetime = 0

@@ -80,7 +80,7 @@ func newProvider(w *world, ledger *budget.Budget) *provider {
 
 // refusal returns a random refusal. Most are temporary, so that most runs continue.
 func (p *provider) refusal() iaas.Refusal {
-	causes := []iaas.Cause{iaas.Busy, iaas.Busy, iaas.Capacity, iaas.Capacity, iaas.Quota}
+	causes := []iaas.Cause{iaas.Busy, iaas.Busy, iaas.Lagging, iaas.Capacity, iaas.Capacity, iaas.Quota}
 	if p.rand.IntN(6) == 0 {
 		causes = []iaas.Cause{iaas.Permission, iaas.ServiceRole, iaas.FreePlan, iaas.Verification, iaas.Encryption, iaas.Policy, iaas.Unknown}
 	}

@@ -47,17 +47,18 @@ const (
 
 // Boot holds the boot parameters for the instances of one request to the provider.
 type Boot struct {
-	Run      string
-	Expires  time.Time
-	Lifetime time.Duration // maximum running time from the first boot; it ends the instance even if its clock is wrong
-	Traffic  int64
-	Spot     bool
-	Role     string         // the instance's role in the cloud account, which workers may use; empty means none
-	Port     uint16         // port of a public hub; 0 means none
-	Allow    []netip.Prefix // the launcher's addresses
-	Inner    []netip.Prefix // addresses of the other instances
-	Host     Key            // host key for the first login
-	User     Key            // login key; the instance gets only the public half
+	Run       string
+	Expires   time.Time
+	Lifetime  time.Duration // maximum running time from the first boot; it ends the instance even if its clock is wrong
+	SlowSetup time.Duration // how much longer than usual the script may take until it accepts a login
+	Traffic   int64
+	Spot      bool
+	Role      string         // the instance's role in the cloud account, which workers may use; empty means none
+	Port      uint16         // port of a public hub; 0 means none
+	Allow     []netip.Prefix // the launcher's addresses
+	Inner     []netip.Prefix // addresses of the other instances
+	Host      Key            // host key for the first login
+	User      Key            // login key; the instance gets only the public half
 }
 
 // UserData returns the instance's boot script with its variables set. It contains the private SSH host
@@ -68,7 +69,7 @@ func (b Boot) UserData() []byte {
 		spot = string(wire.ReasonSpotReclaimed)
 	}
 	text := fmt.Appendf(nil, "#cloud-boothook\n#!/bin/sh\nexpires=%d lifetime=%d login=%d join=%d idle=%d out=%d inner=%d last=%d hub=%d\n",
-		b.Expires.Unix(), b.Lifetime/time.Second, budget.LoginTimeout/time.Second, budget.JoinTimeout/time.Second, noAgentTimeout/time.Second,
+		b.Expires.Unix(), b.Lifetime/time.Second, (budget.LoginTimeout+b.SlowSetup)/time.Second, budget.JoinTimeout/time.Second, noAgentTimeout/time.Second,
 		b.Traffic, budget.InnerTraffic*b.Traffic, lastBytes, b.Port)
 	for _, v := range [][2]string{
 		{"run", b.Run}, {"spot", spot}, {"role", b.Role}, {"traffic", string(wire.ReasonTrafficUsed)}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},
