@@ -160,9 +160,10 @@ func (v values) host(q query) (Host, error) {
 
 // expand sets the fields of h whose values may contain tokens.
 func (v values) expand(h *Host, q query) error {
-	hash := ""
-	if q.printed && !strings.Contains(v.first("controlpath"), "%") {
-		hash = v.first("controlpath")
+	hash := v.first("controlpath") // see runSSH
+	isHex := strings.Trim(hash, "0123456789abcdef") == ""
+	if !q.printed || !isHex {
+		hash = ""
 	}
 	t := newTokens(h, q.home, v.one("proxyjump"), hash)
 
