@@ -22,6 +22,9 @@ func windowsPath(path, programData string) string {
 	if path == "/dev/null" || strings.EqualFold(path, "NUL") {
 		return "NUL"
 	}
+	if strings.HasPrefix(path, `\.\pipe\`) { // the syntax of the configuration takes the two backslashes of a pipe's name for one
+		return `\` + path
+	}
 	if rest, ok := strings.CutPrefix(path, "__PROGRAMDATA__"); ok {
 		return programData + rest
 	}
