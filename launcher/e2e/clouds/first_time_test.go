@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 )
 
 // besideFullCluster returns a user whose Slurm cluster has no free node.
@@ -278,6 +279,41 @@ func TestDeepCheck(t *testing.T) {
 			u.clean(1)
 		})
 	}
+}
+
+// Amazon takes its time at every step, and one zone is full. The run still needs only one order.
+func TestDelays(t *testing.T) {
+	delays := ec2test.Delays{Lag: 25 * time.Second, Resources: 5 * time.Second, History: 10 * time.Second, Boot: 30 * time.Second}
+	u := newUser(t, ec2test.Faults{Delays: delays, FullZone: true})
+	u.start("run --max-cost 1 true").end(0)
+	for _, action := range []string{"CreateSecurityGroup", "CreateLaunchTemplate"} {
+		if n := len(u.cloud.Calls(action)); n != 1 {
+			t.Errorf("got %d calls of %s, want 1", n, action)
+		}
+	}
+	u.clean(1)
+}
+
+func TestBareMetal(t *testing.T) {
+	u := newUser(t, ec2test.Faults{Delays: ec2test.Delays{Boot: budget.LoginTimeout + 15*time.Second}})
+	u.sites("type = \"c5.metal\"\nprice = 5")
+	u.start("run --max-cost 10 true").end(0)
+	u.clean(1)
+}
+
+func TestReplacementAtTheQuota(t *testing.T) {
+	u := newUser(t, ec2test.Faults{Quota: 4, Delays: ec2test.Delays{Release: 90 * time.Second}})
+	u.sites(`type = "c7i.large"`)
+	run := u.start("run --max-cost 5 --array 1-8%4", gated)
+	u.await("pilots on two instances", func() bool { return u.pilots() == 2 })
+	if err := u.running(2)[1].Host.WriteFile("/run/powered-off", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	u.await("the replacement of the lost instance", func() bool { return u.pilots() == 3 })
+	u.open()
+	run.end(0)
+	u.clean(3)
 }
 
 func TestCheckUnderPolicyForTypes(t *testing.T) {
