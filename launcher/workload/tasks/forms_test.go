@@ -155,6 +155,7 @@ func TestUnusualForms(t *testing.T) {
 		{"\"id\" \"dose\"\n\"1\" \"A b\" 1\n", "{column1} {id} {dose}", "1|A b|1"},
 		{"id,dose\nA,\"x\r\n# y\r\n\rz\"\n", "{dose}", "x\n# y\n\rz"},
 		{"id,dose\rA,\"x\ry\"\r", "{dose}", "x\ny"},
+		{"id,dose\nA,\"1 Main St\nSpringfield, IL\"\n", "{dose}", "1 Main St\nSpringfield, IL"},
 	} {
 		got := readFile(asSheet, c.text, tasks.Reading{Command: strings.Fields(c.command)})
 		if got.tasks != c.want || len(got.notes) != 1 {
@@ -176,7 +177,14 @@ func TestPlainForms(t *testing.T) {
 		{"id,dose\nid,1\nTotal,2\nsum,3\n", "{id} {dose}", "id|1 / Total|2 / sum|3"},
 		{"\"my\nid\";dose\nA;1\n", "{dose}", "1"},
 		{"id,dose\n,1\nB,2\n", "{id} {dose}", "|1 / B|2"},
+		{"id,note\nA,\n", "{id}", "A"},
 		{",id\n,A\n", "{column1} {id/.}", "|A"},
+		{"id,dose\r,file\nA,1\r,a.fq\nB,2\r,b.fq\n", "{id} {dose} {file}", "A|1|a.fq / B|2|b.fq"},
+		{"id\r\tdose\r\nA\r\t1\r\n", "{id}", "A"},
+		{"id,dose\nA,1\rB,2\nC,3\rD,4\r\nE,5\n", "{id}", "A / B / C / D / E"},
+		{",id\r,A\r,B\n", "{column1} {id}", "|A / |B"},
+		{"id,dose\nA,\"x\ry\"\nB,\"x\rz\"\n", "{id}", "A / B"},
+		{"id,lane,run\nA,1,1\nB,2,3\n", "A{2}C{3} {id}", "A{2}C{3}|A / A{2}C{3}|B"},
 		{"task,x,state,zorilla_run\n1,\"0,5\",done,r\n", "{x}", "0,5"},
 	} {
 		got := readFile(asSheet, c.text, tasks.Reading{Command: strings.Fields(c.command)})
@@ -187,6 +195,10 @@ func TestPlainForms(t *testing.T) {
 
 	if got := readFile(asList, "#!/bin/sh\n#echo 1\necho 2\n", tasks.Reading{EachIsCommand: true}); got.tasks != "echo 2" {
 		t.Errorf("commands: got %q and %v", got.tasks, got.err)
+	}
+	withGrid := tasks.Flags{Each: []string{"@f"}, Grid: []string{"colour=@f"}}
+	if got := readFile(withGrid, "true\n#ff0000\n", tasks.Reading{EachIsCommand: true}); got.err == nil {
+		t.Errorf("a list of --grid beside commands: got %q, want an error", got.tasks)
 	}
 }
 
@@ -203,6 +215,8 @@ func TestAmbiguousForms(t *testing.T) {
 		{"used ditto", "id,dose\nA,1\nB,\"\nC,\"\n", `A|1 / B|" / C|"`},
 		{"open quote", "id,dose\nA,\"1\nB,2\n", `A|"1 / B|2`},
 		{"swallowed row", "id,dose,note\nA,1,\"big\nB,2,5\"\n", "A|1"},
+		{"swallowed row with spaces", "id, dose, note\nA,1,\"big\nB, 2, 5\"\n", "A|1"},
+		{"three dittos", "id,dose,a,b\nA,1,x,y\nB,\",\",\"\nC,\",\",\"\n", "A|1 / B|,"},
 		{"totals", "id,dose\nA,1\nTotal:,1\n,\n", "A|1 / Total:|1"},
 		{"units", "id,dose\n,mg\nA,1\n", "|mg / A|1"},
 		{"other header", "id,dose\nA,1\ndose,id\n", "A|1 / dose|id"},
@@ -218,6 +232,7 @@ func TestAmbiguousForms(t *testing.T) {
 		{"unclosed", "id,dose\n\"A, b,1\n", ""},
 		{"unknown header", "Doses\nID,Dose\nA,1\n", ""},
 		{"unquoted row names", "id\tdose\n1\tA\t0.5\n", ""},
+		{"quoted header and a long row", "\"id\",\"dose\"\n1,0,5\n", ""},
 		{"split number", "id,dose\nA,1\nB,0,5\n", ""},
 		{"spaces", "id dose\nA 1\n", ""},
 		{"bars", "id|dose\nA|1\n", ""},
@@ -225,6 +240,7 @@ func TestAmbiguousForms(t *testing.T) {
 		{"damaged", "\xff\xfea\x00\n\x00b", ""},
 		{"list hash", "A\n#ff0000\n", "A / #ff0000"},
 		{"list latin", "\uFEFFA\rM\xfcller\r", ""},
+		{"list with added text", "A\r.fq\nB\r.fq\n", ""},
 		{"list of comments", "# A\n", ""},
 	} {
 		flags := asSheet
@@ -267,6 +283,11 @@ func TestStoredValuesStay(t *testing.T) {
 			{Name: "id", Column: true, Values: []string{"A"}},
 			{Name: "dose", Column: true, Joined: true, Values: []string{"1\r"}},
 		}},
+		"added column": {asSheet, "id\r,dose\nA\r,1\n", "A\r|1", []tasks.Param{
+			{Name: "id", Column: true, Values: []string{"A\r"}},
+			{Name: "dose", Column: true, Joined: true, Values: []string{"1"}},
+		}},
+		"list with an added column": {asList, "A\r,1\nB\r,2 \n", "A\r,1 / B\r,2 ", []tasks.Param{{Listed: true, Values: []string{"A\r,1", "B\r,2 "}}}},
 		"margin": {asSheet, ",id,dose\n,A, 1\n", "A| 1", []tasks.Param{
 			{Name: "column1", Column: true, Values: []string{""}},
 			{Name: "id", Column: true, Joined: true, Values: []string{"A"}},
@@ -284,6 +305,15 @@ func TestStoredValuesStay(t *testing.T) {
 		if _, unnamed, err := stored.Extend(got.sweep); unnamed != nil || err != nil {
 			t.Errorf("%s: the tasks %v no longer match: %v", name, unnamed, err)
 		}
+	}
+}
+
+// A task whose stored value has a carriage return gets the clean value when the file is corrected.
+func TestCorrectedLineEnds(t *testing.T) {
+	stored := &tasks.Sweep{Params: []tasks.Param{{Name: "id", Column: true, Values: []string{"A\r"}}}}
+	got := readFile(asSheet, "id\nA\n", tasks.Reading{Command: []string{"{id}"}, Earlier: stored})
+	if got.tasks != "A" {
+		t.Errorf("got %q and %v", got.tasks, got.err)
 	}
 }
 

@@ -35,10 +35,16 @@ func readLines(file, param string, files Files) (list, error) {
 // and quotes, but without the spaces around it.
 func (r *Reading) lines(data []byte, param string, omitted *omissions) (values []string, err error) {
 	const advice = "save it as UTF-8"
-	text, err := decode(data)
+	saved, err := decode(data)
 	if err != nil {
 		return nil, hint.Errorf(err, advice)
 	}
+	text, err := withoutInnerReturns(saved)
+	if err != nil {
+		return nil, err
+	}
+
+	hadReturns := text != saved
 	earlier := r.earlierRows(func(p Param) bool { return p.Name == param && !p.Column })
 	areCommands := r.EachIsCommand && param == ""
 
@@ -56,7 +62,8 @@ func (r *Reading) lines(data []byte, param string, omitted *omissions) (values [
 		isValid := utf8.ValidString(value)
 		position := 0
 		isEarlier := false
-		if value != line || hasHash || !isValid {
+		isOdd := value != line || hasHash || !isValid || hadReturns
+		if isOdd {
 			position, isEarlier = earlier.find(line)
 		}
 

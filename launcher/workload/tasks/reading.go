@@ -147,7 +147,7 @@ func (e *earlierRows) find(values ...string) (position int, ok bool) {
 }
 
 // rowKey returns a text that is equal for the values in a file and those that a sweep has stored for them. The latter may
-// have slashes in place of Windows' backslashes, and a rest of the line end.
+// have slashes in place of Windows' backslashes, and carriage returns from line ends.
 func rowKey(values []string) string {
-	return strings.ReplaceAll(strings.TrimRight(strings.Join(values, "\x00"), "\r"), `\`, "/")
+	return strings.ReplaceAll(strings.ReplaceAll(strings.Join(values, "\x00"), "\r", ""), `\`, "/")
 }

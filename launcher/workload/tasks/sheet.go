@@ -21,6 +21,8 @@ type sheet struct {
 	earlier earlierRows
 	places  []int // the position of each column of earlier; nil if the sheet lacks one
 
+	hasOddEnds bool // the values of earlier may include carriage returns of the file's line ends
+
 	params  []Param
 	omitted omissions
 	doubt   error // about the first row that may not mean what it says
@@ -45,12 +47,16 @@ func readSheet(name string, files Files) ([]Param, error) {
 }
 
 func (r *Reading) parseSheet(name string, data []byte) (*sheet, error) {
-	text, err := decode(data)
+	saved, err := decode(data)
 	if err == nil {
-		err = checkUTF8(text)
+		err = checkUTF8(saved)
 	}
 	if err != nil {
 		return nil, hint.Errorf(err, `save it as "CSV UTF-8"`)
+	}
+	text, err := withoutInnerReturns(saved)
+	if err != nil {
+		return nil, err
 	}
 
 	wanted := namesIn(r.Command)
@@ -59,11 +65,13 @@ func (r *Reading) parseSheet(name string, data []byte) (*sheet, error) {
 		wanted[p.Name] = cmp.Or(wanted[p.Name], p.Name)
 	}
 	search := newHeaderSearch(name, text, wanted)
+	hasOddEnds := text != saved || strings.Contains(text, "\r\r\n")
 
 	var firstErr error
 	for _, head := range search.find() {
 		s, err := r.newSheet(search, &head, earlier)
 		if err == nil {
+			s.hasOddEnds = hasOddEnds
 			err = s.readRows()
 		}
 		if err == nil {
@@ -125,7 +133,6 @@ func (r *Reading) newSheet(search *headerSearch, head *header, earlier earlierRo
 func (s *sheet) readRows() error {
 	var r row
 	var total error // about the latest row, because only the last one can have the totals
-	hasOddEnds := s.places != nil && strings.Contains(s.text, "\r\r\n")
 	for s.text != "" {
 		if isComment(s.text) {
 			s.readComment()
@@ -147,7 +154,7 @@ func (s *sheet) readRows() error {
 		total = s.totalError(&r)
 		isRepeat := s.repeatsHeader(&r)
 		hasSpaces := slices.ContainsFunc(r.cells[:len(s.names)], func(c cell) bool { return c.raw != c.value })
-		isOdd := doubt != nil || total != nil || isRepeat || hasSpaces || hasOddEnds
+		isOdd := doubt != nil || total != nil || isRepeat || hasSpaces || s.hasOddEnds
 		switch {
 		case isOdd && s.addEarlier(&r, isRepeat):
 			total = nil
@@ -192,16 +199,17 @@ func (s *sheet) nextRow(cells []cell) row {
 
 	first := s.split(r.text, r.line)
 	last := s.split(r.last, s.line-1)
-	if !s.fits(&first) || !s.fits(&last) {
-		return r
-	}
-	if slices.ContainsFunc(first.cells, cell.isDitto) && slices.ContainsFunc(last.cells, cell.isDitto) {
+	areRows := s.fits(&first) && s.fits(&last)
+	haveDittos := slices.ContainsFunc(first.cells, cell.isDitto) && slices.ContainsFunc(last.cells, cell.isDitto)
+	if areRows && haveDittos {
 		s.scanner = start
 		s.skipLine()
 		return first
 	}
 
-	if len(s.names) > 1 && s.doubt == nil && !s.isEarlier(&r) {
+	mayBeRows := (areRows && !s.isProse(&r)) || (s.isDittoRow(r.text) && s.isDittoRow(r.last))
+	isDoubtful := mayBeRows && len(s.names) > 1 && !s.isEarlier(&r)
+	if isDoubtful && s.doubt == nil {
 		err := fmt.Errorf("the quotes in lines %d and %d make one cell of text that looks like several rows", first.line, last.line)
 		s.doubt = hint.Errorf(err, "if they are rows, remove the quotes"+asDataHint)
 	}

@@ -80,6 +80,23 @@ func (l *layout) resemblesHeader(r *row) bool {
 	return isReordered
 }
 
+// isProse reports whether the cells of a row that have line breaks are plain text, such as an address or a prompt. Each
+// delimiter in them is then followed by a space, unlike those of the header.
+func (s *sheet) isProse(r *row) bool {
+	spaced := s.delimiter + " "
+	mayHoldRows := func(c cell) bool {
+		return strings.ContainsAny(c.value, "\r\n") && strings.Count(c.value, s.delimiter) > strings.Count(c.value, spaced)
+	}
+	return !strings.Contains(s.header.text, spaced) && !slices.ContainsFunc(r.cells, mayHoldRows)
+}
+
+// isDittoRow reports whether a line is a row with a ditto mark if none of its quotes encloses a cell. Two marks in one
+// line would otherwise hide the delimiter between them.
+func (s *sheet) isDittoRow(line string) bool {
+	cells := strings.Split(line, s.delimiter)
+	return len(cells) == len(s.names) && slices.ContainsFunc(cells, func(text string) bool { return trim(text) == `"` })
+}
+
 // commaNumber matches a number with a decimal comma, or with commas between its thousands and a decimal point.
 var commaNumber = lazyregexp.New(`^[-+]?((\d+|\d{1,3}([.'\pZ]\d{3})+),\d+|\d{1,3}(,\d{3})+\.\d+)([eE][-+]?\d+)?\pZ?%?$`)
 

@@ -64,6 +64,11 @@ func (n nameSet) score(r *row) int {
 	return len(found)
 }
 
+// hasNamesOf reports whether a row has each name of the set that another row has.
+func (n nameSet) hasNamesOf(r, other *row) bool {
+	return n.score(&row{cells: slices.Concat(r.cells, other.cells)}) == n.score(r)
+}
+
 // delimiterLine matches the first line with which a file tells Excel its delimiter.
 var delimiterLine = lazyregexp.New(`^"?sep=([^"])"?[,;\t ]*$`)
 
@@ -95,7 +100,7 @@ func (h *headerSearch) find() (best []header) {
 		found := h.readings(s)
 		if found[0].width() > 0 {
 			rows++
-			if best == nil || found[0].score > best[0].score {
+			if best == nil || h.isBetter(&found[0], &best[0]) {
 				best = found
 			}
 			if best[0].score == perfect {
@@ -114,6 +119,12 @@ func (h *headerSearch) find() (best []header) {
 		}
 	}
 	return best
+}
+
+// isBetter reports whether a later row is more likely the header than an earlier one. It must have the names of that one
+// too, because braces may hold other text, and a task may have the cells 2 and 3 of a pattern such as A{2}C{3}.
+func (h *headerSearch) isBetter(later, earlier *header) bool {
+	return later.score > earlier.score && h.wanted.hasNamesOf(&later.row, &earlier.row)
 }
 
 // commentedReadings is like readings, for a header that is written as a comment, as NumPy does.

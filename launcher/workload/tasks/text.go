@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/textfile"
 )
 
@@ -67,6 +68,39 @@ func decode(data []byte) (string, error) {
 		return "", errors.New("the file is damaged UTF-16")
 	}
 	return string(text), nil
+}
+
+// returnBeforeDelimiter matches carriage returns, and captures the delimiter that follows them.
+var returnBeforeDelimiter = lazyregexp.New(`\r+([,;\t])`)
+
+// withoutInnerReturns repairs a Windows file to whose lines a Unix tool, such as paste or awk, has added a column. The
+// carriage returns are then inside the lines, and would split each into two tasks.
+func withoutInnerReturns(text string) (string, error) {
+	if !hasInnerReturns(text) {
+		return text, nil
+	}
+
+	text = returnBeforeDelimiter.ReplaceAllString(text, "$1")
+	if hasInnerReturns(quotedText.ReplaceAllString(text, "")) {
+		err := errors.New("most lines contain a carriage return, which may be a line end or a part of a value")
+		return "", hint.Errorf(err, `if a program has added text to the lines of a Windows file, remove the carriage returns with tr -d '\r'; otherwise save the file with one kind of line ending`)
+	}
+	return text, nil
+}
+
+// hasInnerReturns reports whether a text has several lines between its line feeds, and most contain a carriage return.
+func hasInnerReturns(text string) bool {
+	var all, odd int
+	for line := range strings.Lines(text) {
+		line = strings.Trim(line, "\r\n")
+		if line != "" {
+			all++
+		}
+		if strings.Contains(line, "\r") {
+			odd++
+		}
+	}
+	return odd > 1 && odd > all/2
 }
 
 // notUTF8 returns the error for a line in another encoding. The file does not say which of Windows' code pages it uses.
