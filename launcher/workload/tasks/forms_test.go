@@ -202,6 +202,21 @@ func TestPlainForms(t *testing.T) {
 	}
 }
 
+// Without a placeholder, nothing shows whether a comment above the first row is the header.
+func TestCommentThatMayBeHeader(t *testing.T) {
+	for text, isAmbiguous := range map[string]bool{
+		"# id,dose\nA,1\nB,2\n":               true,
+		"# id\nA\nB\n":                        true,
+		"# id,dose\n\nid,dose\nA,1\n":         false,
+		"# my samples, day 2\nid,dose\nA,1\n": false,
+		"# samples\nid,dose\nA,1\n":           false,
+	} {
+		if got := readFile(asSheet, text, tasks.Reading{Command: []string{"sim"}}); (got.err != nil) != isAmbiguous {
+			t.Errorf("%q: got %q and %v", text, got.tasks, got.err)
+		}
+	}
+}
+
 // An ambiguous file is refused. With AsData, it gives the tasks in asData, or is refused too if that is empty.
 func TestAmbiguousForms(t *testing.T) {
 	for _, c := range []struct{ name, text, asData string }{

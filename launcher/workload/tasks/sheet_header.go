@@ -206,6 +206,10 @@ func (h *headerSearch) skipTitle(head *header, omitted *omissions) error {
 		number := s.line
 		line := s.skipLine()
 		if isComment(line) {
+			if head.mayBeTaskBelow(line, number) {
+				err := fmt.Errorf("line %d may be a comment or the header, and the command names no column: %s", number, excerpt(line))
+				return hint.Errorf(err, `if it is the header, remove its "#"; otherwise add an empty line below it`)
+			}
 			omitted.comments.add(number)
 			continue
 		}
@@ -240,6 +244,19 @@ func (h *headerSearch) skipTitle(head *header, omitted *omissions) error {
 	}
 	err := fmt.Errorf("line %d is above the header in line %d, and may be a title or a task: %s", doubtful[0].line, head.line, excerpt(doubtful[0].text))
 	return hint.Errorf(err, `to skip it, start the line with "# "; if it is a task, move the header to the top`)
+}
+
+// mayBeTaskBelow reports whether the supposed header may be the first task, because a comment in the line above it has one
+// word for each column, and the command does not decide between them.
+func (head *header) mayBeTaskBelow(comment string, number int) bool {
+	if head.score > 0 || number != head.line-1 {
+		return false
+	}
+
+	_, text, _ := strings.Cut(comment, "#")
+	names := head.below.split(text, number)
+	isPhrase := func(c cell) bool { return strings.Contains(trim(c.value), " ") }
+	return names.filled() == head.width() && !slices.ContainsFunc(names.cells, isPhrase)
 }
 
 // sectionName matches the line that starts a section in the sample sheet of a sequencer.
