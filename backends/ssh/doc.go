@@ -13,9 +13,9 @@
 // other data, such as SendEnv, are ignored.
 //
 // A setting that restricts trust is never ignored. The package obeys the lists of algorithms, RequiredRSASize,
-// RevokedHostKeys, CheckHostIP, BatchMode, and the keywords that select authentication methods. For the others, such as
-// KnownHostsCommand, [checkSupported] fails the login. Settings that only extend trust have no effect: VerifyHostKeyDNS,
-// UpdateHostKeys and NoHostAuthenticationForLocalhost.
+// RevokedHostKeys, KnownHostsCommand, CheckHostIP, BatchMode, and the keywords that select authentication methods. For the
+// others, such as BindInterface, [checkSupported] fails the login. Settings that only extend trust have no effect:
+// VerifyHostKeyDNS, UpdateHostKeys and NoHostAuthenticationForLocalhost.
 //
 // Keys are offered in the same order as by ssh(1). If a server disconnects after some of them, the error
 // explains how to name the right one. The user is prompted for an encrypted key's passphrase when a server

@@ -113,7 +113,7 @@ func signedPart(cert gossh.Certificate) []byte {
 
 // revoked returns the error for a key that a line of a known_hosts file revokes.
 func (k *knownHosts) revoked(h *hop, what string, key gossh.PublicKey, re *knownhosts.RevokedError) error {
-	return problem(gat.Denied, fmt.Sprintf("ask the host's administrator for its new key; then run `%s` and log in once with `%s`", k.keygen(h, k.file), k.ssh(h)),
+	return problem(gat.Denied, fmt.Sprintf("ask the host's administrator for its new key; then %s and log in once with `%s`", k.removal(h, k.file), k.ssh(h)),
 		fmt.Errorf("the %s of %s (%s %s) is revoked at %s:%d", what, h.addr(), key.Type(), gossh.FingerprintSHA256(key), re.Revoked.Filename, re.Revoked.Line))
 }
 

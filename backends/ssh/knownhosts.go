@@ -49,9 +49,10 @@ type knownHosts struct {
 	lines    map[string][][]byte // the lines of each file, by path
 }
 
-// readKnownHosts reads the user's and the machine's known_hosts files for a server. Missing files count as
-// empty. As in ssh(1), a line that cannot be parsed is skipped.
-func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
+// readKnownHosts reads the user's and the machine's known_hosts files for a server, and then printed, which is
+// the output of its KnownHostsCommand. Missing files count as empty. As in ssh(1), a line that cannot be parsed is skipped.
+func readKnownHosts(home string, h *hop, printed []byte) (*knownHosts, error) {
+	config := h.config
 	k := &knownHosts{home: home, config: config, lines: map[string][][]byte{}}
 	for _, name := range config.UserKnownHostsFiles {
 		if name != os.DevNull {
@@ -59,10 +60,52 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 			break
 		}
 	}
-	if h, err := os.UserHomeDir(); err == nil {
-		k.standard = filepath.Clean(h) == filepath.Clean(home)
+	if own, err := os.UserHomeDir(); err == nil {
+		k.standard = filepath.Clean(own) == filepath.Clean(home)
 	}
 
+	var files []string
+	for _, name := range slices.Concat(config.UserKnownHostsFiles, config.GlobalKnownHostsFiles) {
+		if slices.Contains(files, name) || name == os.DevNull {
+			continue
+		}
+		data, err := readFile(name, maxKnownHosts)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return nil, problem(gat.Denied, "make the known_hosts file readable", fmt.Errorf("read the known host keys: %w", err))
+		}
+		k.lines[name] = bytes.Split(data, []byte("\n"))
+		files = append(files, name)
+	}
+
+	inFiles, err := k.parse(files)
+	if err != nil {
+		return nil, err
+	}
+	k.callback = inFiles
+	if len(printed) == 0 {
+		return k, nil
+	}
+
+	k.lines[commandSource] = bytes.Split(printed, []byte("\n"))
+	inAll, err := k.parse(append(files, commandSource))
+	if err != nil {
+		return nil, err
+	}
+	k.callback = func(name string, remote net.Addr, key gossh.PublicKey) error {
+		err := inAll(name, remote, key)
+		lacksPort := slices.Contains(h.names()[1:], name)
+		if err == nil && lacksPort { // as in ssh(1), the command can only revoke keys under this name
+			return inFiles(name, remote, key)
+		}
+		return err
+	}
+	return k, nil
+}
+
+// parse returns a function that looks up keys in the lines of the given files.
+func (k *knownHosts) parse(files []string) (gossh.HostKeyCallback, error) {
 	// The library reads only files, and rejects a whole file because of one bad line. It therefore gets
 	// copies in which such lines are blank, which preserves the line numbers.
 	dir, err := os.MkdirTemp("", "zorilla-known-hosts-")
@@ -77,22 +120,10 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		os.Remove(dir)
 	}()
 
-	names := map[string]string{}
-	for i, name := range slices.Concat(config.UserKnownHostsFiles, config.GlobalKnownHostsFiles) {
-		if names[name] != "" || name == os.DevNull {
-			continue
-		}
-		data, err := readFile(name, maxKnownHosts)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		} else if err != nil {
-			return nil, problem(gat.Denied, "make the known_hosts file readable", fmt.Errorf("read the known host keys: %w", err))
-		}
-
-		lines := bytes.Split(data, []byte("\n"))
-		k.lines[name] = lines
-		kept := make([][]byte, len(lines))
-		for i, line := range lines {
+	originals := map[string]string{}
+	for i, name := range files {
+		kept := make([][]byte, len(k.lines[name]))
+		for i, line := range k.lines[name] {
 			if validKnownHostsLine(line) {
 				kept[i] = line
 			}
@@ -103,8 +134,7 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		if err := os.WriteFile(tmp, bytes.Join(kept, []byte("\n")), 0o600); err != nil {
 			return nil, fmt.Errorf("read the known host keys: %w", err)
 		}
-		names[tmp] = name
-		names[name] = name
+		originals[tmp] = name
 	}
 
 	callback, err := knownhosts.New(copies...)
@@ -112,20 +142,18 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		return nil, problem(gat.Denied, "correct or remove that line", fmt.Errorf("read the known host keys: %w", err))
 	}
 
-	k.callback = func(host string, remote net.Addr, key gossh.PublicKey) error {
+	return func(host string, remote net.Addr, key gossh.PublicKey) error {
 		err := callback(host, remote, key)
 		if ke, ok := errors.AsType[*knownhosts.KeyError](err); ok {
 			for i := range ke.Want {
-				ke.Want[i].Filename = names[ke.Want[i].Filename]
+				ke.Want[i].Filename = originals[ke.Want[i].Filename]
 			}
 		}
 		if re, ok := errors.AsType[*knownhosts.RevokedError](err); ok {
-			re.Revoked.Filename = names[re.Revoked.Filename]
+			re.Revoked.Filename = originals[re.Revoked.Filename]
 		}
 		return err
-	}
-
-	return k, nil
+	}, nil
 }
 
 // validKnownHostsLine reports whether the library can read the line.
@@ -315,13 +343,13 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 			&unknownHost{text: fmt.Sprintf("the host key of %s is unknown: the host presented %s %s%s", h.addr(), key.Type(), fingerprint, why)})
 	}
 
-	var removeCommands []string
+	var removals []string
 	for _, f := range files {
-		removeCommands = append(removeCommands, "`"+k.keygen(h, f)+"`")
+		removals = append(removals, k.removal(h, f))
 	}
 	return problem(gat.Denied,
-		fmt.Sprintf("if the host's administrator confirms the new key, run %s, then log in once with `%s`",
-			strings.Join(removeCommands, " and "), k.ssh(h)),
+		fmt.Sprintf("if the host's administrator confirms the new key, %s, then log in once with `%s`",
+			strings.Join(removals, " and "), k.ssh(h)),
 		fmt.Errorf("the host key of %s has changed, so someone may be intercepting the connection: the host presented %s %s, but the known key is %s", h.addr(), key.Type(), fingerprint, strings.Join(have, ", ")))
 }
 
@@ -336,8 +364,8 @@ func (k *knownHosts) noCommonKey(h *hop, neg *gossh.AlgorithmNegotiationError) e
 		}
 	}
 	if len(want) > 0 {
-		hint = fmt.Sprintf("if the host's administrator confirms that the %s key at %s:%d was replaced, run `%s`, then log in once with `%s`",
-			want[0].Key.Type(), want[0].Filename, want[0].Line, k.keygen(h, want[0].Filename), k.ssh(h))
+		hint = fmt.Sprintf("if the host's administrator confirms that the %s key at %s:%d was replaced, %s, then log in once with `%s`",
+			want[0].Key.Type(), want[0].Filename, want[0].Line, k.removal(h, want[0].Filename), k.ssh(h))
 	}
 	return problem(gat.Denied, hint, fmt.Errorf("the server has only these types of host key: %s", strings.Join(neg.RequestedAlgorithms, ", ")))
 }
@@ -361,15 +389,19 @@ func (k *knownHosts) ssh(h *hop) string {
 	return command + h.written.shellHost()
 }
 
-// keygen returns the ssh-keygen command that removes h's keys from file.
-func (k *knownHosts) keygen(h *hop, file string) string {
+// removal returns the part of a hint that says how to remove h's keys from file.
+func (k *knownHosts) removal(h *hop, file string) string {
+	if file == commandSource {
+		return "ask this machine's administrator to update the keys that " + commandSource + " prints"
+	}
+
 	name := usershell.Quote(knownhosts.Normalize(h.name()))
 	home, err := os.UserHomeDir()
 	isDefault := k.standard && err == nil && file == filepath.Join(home, ".ssh", "known_hosts")
 	if isDefault || file == "" {
-		return "ssh-keygen -R " + name
+		return "run `ssh-keygen -R " + name + "`"
 	}
-	return "ssh-keygen -f " + usershell.Quote(file) + " -R " + name
+	return "run `ssh-keygen -f " + usershell.Quote(file) + " -R " + name + "`"
 }
 
 // hostAddr is a [net.Addr] that holds the name under which a host's keys are stored.

@@ -29,8 +29,6 @@ func checkSupported(config sshconfig.Host) error {
 	switch {
 	case config.Enables("proxyusefdpass") && config.ProxyCommand != "":
 		setting = "ProxyUseFdpass"
-	case config.Sets("knownhostscommand"): // the command may revoke a key that known_hosts has
-		setting = "KnownHostsCommand"
 	case config.Sets("bindaddress"):
 		setting = "BindAddress"
 	case config.Sets("bindinterface"):
@@ -132,11 +130,10 @@ func (v *verifier) checkRestrictions(key gossh.PublicKey) error {
 	return v.checkAddress(plainKey(key))
 }
 
-// checkAddress implements CheckHostIP: known_hosts must have no other key for the server's IP address. As in ssh(1), that
-// does not apply to this machine, or behind a jump host or a proxy, where the address is not known.
-func (v *verifier) checkAddress(key gossh.PublicKey) error {
-	config := v.h.config
-	if !config.Enables("checkhostip") || config.StrictHostKeyChecking == sshconfig.No {
+// addressToCheck returns the server's IP address as a hop, or nil if CheckHostIP does not apply. As in ssh(1), it does not
+// apply to this machine, or behind a jump host or a proxy, where the address is not known.
+func (v *verifier) addressToCheck() *hop {
+	if !v.h.config.Enables("checkhostip") {
 		return nil
 	}
 	remote, _ := netip.ParseAddrPort(v.remote.String())
@@ -150,6 +147,15 @@ func (v *verifier) checkAddress(key gossh.PublicKey) error {
 	if byAddress.name() == v.h.name() {
 		return nil // the check by name does the same
 	}
+	return byAddress
+}
+
+// checkAddress implements CheckHostIP: known_hosts must have no other key for the server's IP address.
+func (v *verifier) checkAddress(key gossh.PublicKey) error {
+	byAddress := v.addressToCheck()
+	if byAddress == nil || v.h.config.StrictHostKeyChecking == sshconfig.No {
+		return nil
+	}
 	mismatch, ok := errors.AsType[*knownhosts.KeyError](v.known.lookupName(byAddress.name(), key))
 	if !ok {
 		return nil
@@ -157,8 +163,8 @@ func (v *verifier) checkAddress(key gossh.PublicKey) error {
 
 	for _, other := range mismatch.Want {
 		if !v.known.authority(other) {
-			return problem(gat.Denied, fmt.Sprintf("if the address now belongs to this host, run `%s`", v.known.keygen(byAddress, other.Filename)),
-				fmt.Errorf("the host key of %s differs from the key for its address %s at %s:%d, and CheckHostIP is set", v.h.addr(), ip, other.Filename, other.Line))
+			return problem(gat.Denied, "if the address now belongs to this host, "+v.known.removal(byAddress, other.Filename),
+				fmt.Errorf("the host key of %s differs from the key for its address %s at %s:%d, and CheckHostIP is set", v.h.addr(), byAddress.host, other.Filename, other.Line))
 		}
 	}
 	return nil

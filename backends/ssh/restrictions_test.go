@@ -71,7 +71,11 @@ func TestRestrictionsMatchOpenSSH(t *testing.T) {
 	cert := hostCert(t, other, ca, func(c *gossh.Certificate) { c.Serial = 7 })
 	expired := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidBefore = 1 })
 	revoked := func(text string) string { return "RevokedHostKeys " + writeFile(t, t.TempDir()+"/keys", text) }
+	prints := func(text string) string {
+		return "KnownHostsCommand /bin/cat " + writeFile(t, t.TempDir()+"/keys", text)
+	}
 
+	const noFile = "UserKnownHostsFile /dev/null\n"
 	const certificates = "HostKeyAlgorithms ssh-ed25519-cert-v01@openssh.com"
 	for name, c := range map[string]struct {
 		setting string
@@ -92,6 +96,14 @@ func TestRestrictionsMatchOpenSSH(t *testing.T) {
 		"serial in a list":       {"RevokedHostKeys " + newKRL(t, ca, "serial: 5-9\n"), cert, false},
 		"other serial in a list": {"RevokedHostKeys " + newKRL(t, ca, "serial: 8\n"), cert, true},
 		"damaged list":           {revoked("SSHKRL\n\x00\x00"), nil, false},
+		"silent command":         {prints(""), nil, true},
+		"command has the key":    {noFile + prints("h "+publicText(key)), nil, true},
+		"command has authority":  {noFile + prints("@cert-authority h "+publicText(ca)), cert, true},
+		"command has other host": {noFile + prints("g "+publicText(key)), nil, false},
+		"command has other key":  {"StrictHostKeyChecking accept-new\n" + noFile + prints("h "+publicText(other)), nil, false},
+		"command revokes key":    {prints("@revoked * " + publicText(key)), nil, false},
+		"command revokes signer": {prints("@revoked * " + publicText(ca)), cert, false},
+		"command fails":          {"KnownHostsCommand /bin/cat /no/such/file", nil, false},
 		"long RSA host key":      {"RequiredRSASize 2048", rs, true},
 		"short RSA host key":     {"RequiredRSASize 3072\nIdentityFile DIR/ed", rs, false},
 		"short RSA user key":     {"RequiredRSASize 3072", nil, false},
@@ -171,7 +183,7 @@ func TestRequiredCertificateMustBeValid(t *testing.T) {
 
 func TestUnsupportedRestrictionsFailTheLogin(t *testing.T) {
 	t.Parallel()
-	for _, setting := range []string{"KnownHostsCommand /bin/true", "BindAddress 192.0.2.1", "BindInterface vpn0", "PubkeyAuthentication host-bound"} {
+	for _, setting := range []string{"BindAddress 192.0.2.1", "BindInterface vpn0", "PubkeyAuthentication host-bound"} {
 		s, tg := setup(t, "h")
 		configure(t, tg.Home, "%s\n", setting)
 		backend := ssh.Backend{}

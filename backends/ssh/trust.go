@@ -29,7 +29,9 @@ type verifier struct {
 	remote net.Addr
 	ctx    context.Context
 	clock  *stepTimer
-	known  *knownHosts
+
+	printed []byte // the output of the KnownHostsCommand
+	known   *knownHosts
 
 	trusted []byte // the key that was accepted; nil if there is none
 	err     error  // why the key was rejected
@@ -37,11 +39,23 @@ type verifier struct {
 }
 
 func (c *connector) verifier(ctx context.Context, h *hop, remote net.Addr, clock *stepTimer) (*verifier, error) {
-	known, err := readKnownHosts(c.home, h.config)
-	if err != nil {
-		return nil, err
+	v := &verifier{c: c, h: h, remote: remote, ctx: ctx, clock: clock}
+	if h.config.Sets("knownhostscommand") { // its keys take part in the choice of the algorithm
+		if err := v.runCommand(sshconfig.KeyQuery{Reason: "ORDER"}, []string{h.name()}); err != nil {
+			return nil, err
+		}
 	}
-	return &verifier{c: c, h: h, remote: remote, ctx: ctx, clock: clock, known: known}, nil
+	return v, v.read()
+}
+
+// read takes a new snapshot of the known keys.
+func (v *verifier) read() error {
+	known, err := readKnownHosts(v.c.home, v.h, v.printed)
+	if err != nil {
+		return err
+	}
+	v.known = known
+	return nil
 }
 
 // check returns nil if the login may continue with a server that presents key. The server presents it again whenever the
@@ -52,7 +66,10 @@ func (v *verifier) check(key gossh.PublicKey) error {
 	}
 	v.trusted = nil
 
-	v.err = v.checkRestrictions(key)
+	v.err = v.askCommand(key)
+	if v.err == nil {
+		v.err = v.checkRestrictions(key)
+	}
 	if v.err == nil {
 		v.err = v.known.check(v.h, key)
 	}
@@ -81,14 +98,12 @@ func (v *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refus
 	defer d.unlock()
 
 	// Another login or program may have added the key in the meantime.
-	known, err := readKnownHosts(v.c.home, v.h.config)
-	if err != nil {
+	if err := v.read(); err != nil {
 		return err
 	}
-	v.known = known
 
 	switch {
-	case known.check(v.h, key) == nil:
+	case v.known.check(v.h, key) == nil:
 		return nil
 	case strict == sshconfig.Yes:
 		return refusal

@@ -91,7 +91,7 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	return h, nil
 }
 
-// run runs ssh until it exits or ctx ends.
+// run runs a program until it exits or ctx ends.
 func run(ctx context.Context, program string, args ...string) (out, stderr *capped, err error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	detach(cmd)
@@ -103,7 +103,7 @@ func run(ctx context.Context, program string, args ...string) (out, stderr *capp
 
 	err = jobobject.Run(cmd)
 	if errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil {
-		err = nil // ssh succeeded; a process left by Match exec holds its output open
+		err = nil // the program succeeded; a process that it has left, as by Match exec, holds its output open
 	}
 	return out, stderr, err
 }
@@ -157,7 +157,7 @@ func (v values) rehome(from, to string) {
 	}
 }
 
-// oneLine joins ssh's error output into one printable line.
+// oneLine joins a program's error output into one printable line.
 func oneLine(s string) string {
 	var lines []string
 	for line := range strings.Lines(s) {

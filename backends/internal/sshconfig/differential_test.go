@@ -44,7 +44,7 @@ var settings = [][]string{
 	{"ChallengeResponseAuthentication", "yes", "no"},
 	{"PreferredAuthentications", "publickey", "password,publickey"},
 	{"BindAddress", "192.0.2.1"},
-	{"KnownHostsCommand", "/bin/true", "none"},
+	{"KnownHostsCommand", `/bin/echo "%H  a" # b`, "none"},
 	{"Ciphers", "aes256-ctr", "-aes*-ctr", "+aes128-cbc", "^aes128-cbc,aes256-ctr"},
 	{"MACs", "hmac-sha2-512", "-*sha2-256*"},
 	{"KexAlgorithms", "curve25519-sha256", "-ecdh-*"},
@@ -86,7 +86,10 @@ func generate(r *rand.Rand, dir, include string) string {
 
 // restrictions returns what a host's settings mean for a login, beyond the fields of Host.
 func restrictions(h sshconfig.Host) map[string]any {
-	m := map[string]any{"batchmode": h.Enables("batchmode"), "checkhostip": h.Enables("checkhostip"), "knownhostscommand": h.Sets("knownhostscommand")}
+	m := map[string]any{"batchmode": h.Enables("batchmode"), "checkhostip": h.Enables("checkhostip")}
+	if h.Sets("knownhostscommand") {
+		m["knownhostscommand"] = h.Value("knownhostscommand")
+	}
 	for _, keyword := range []string{"passwordauthentication", "pubkeyauthentication", "kbdinteractiveauthentication"} {
 		m[keyword] = h.Disables(keyword)
 	}

@@ -13,5 +13,5 @@
 // process group is killed when it is cancelled or times out. The queried names reach a shell only if the
 // user's own configuration passes them to one, and they never contain shell metacharacters.
 //
-// The package makes no connection and reads no key.
+// The package makes no connection and parses no key. It runs a KnownHostsCommand only on request.
 package sshconfig

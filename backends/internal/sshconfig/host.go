@@ -41,6 +41,7 @@ type Host struct {
 	AddressFamily  string        // "any", "inet" or "inet6"
 
 	values values
+	tokens tokens
 }
 
 // Strictness is the policy for an unknown host key, as set by StrictHostKeyChecking.
@@ -166,6 +167,7 @@ func (v values) expand(h *Host, q query) error {
 		hash = ""
 	}
 	t := newTokens(h, q.home, v.one("proxyjump"), hash)
+	h.tokens = t
 
 	var err error
 	each := func(keyword string, many []string, expand func(string) (string, error)) []string {

@@ -155,6 +155,8 @@ func (r reader) set(d directive) error {
 		if keyword == "proxycommand" {
 			value = d.text
 		}
+	case "knownhostscommand":
+		value = d.text
 	}
 	if v[keyword] != nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 
 const (
 	defaultLimit = 10 * time.Second
-	maxOutput    = 1 << 20 // maximum bytes in the output of ssh -G and in a configuration file
+	maxOutput    = 1 << 20 // maximum bytes in the output of a program and in a configuration file
 	maxStderr    = 4 << 10 // bytes of ssh's standard error that are retained
 )
 

@@ -31,18 +31,27 @@ func parseDirective(line string) (directive, error) {
 	d.text = strings.TrimLeft(strings.TrimPrefix(strings.TrimLeft(line[end:], blanks), "="), blanks)
 
 	var err error
-	d.args, err = splitWords(d.text)
+	d.args, err = splitWords(d.text, withComments)
 	if err == nil && len(d.args) == 0 {
 		err = errors.New(line[:end] + " has no value")
 	}
 	return d, err
 }
 
-// splitWords splits text as argv_split in OpenSSH's misc.c does. A word that starts with # begins a comment.
-func splitWords(text string) (words []string, err error) {
+// A commentRule says whether a word that starts with # begins a comment.
+type commentRule bool
+
+const (
+	withComments    commentRule = true
+	withoutComments commentRule = false
+)
+
+// splitWords splits text as argv_split in OpenSSH's misc.c does.
+func splitWords(text string, rule commentRule) (words []string, err error) {
 	for {
 		text = strings.TrimLeft(text, blanks)
-		if text == "" || text[0] == '#' {
+		isComment := rule == withComments && strings.HasPrefix(text, "#")
+		if text == "" || isComment {
 			return words, nil
 		}
 

@@ -77,8 +77,20 @@ func (t tokens) percent(s, only string) (string, error) {
 // proxy expands a ProxyCommand or a ProxyJump.
 func (t tokens) proxy(s string) (string, error) { return t.percent(s, "%hknpr") }
 
-// path expands a path: environment variables such as ${VAR}, then tokens, then ~.
+// commonTokens are the letters of the tokens that paths and a KnownHostsCommand may have.
+const commonTokens = "%hknpruidlLjC"
+
+// path expands a path: environment variables, then tokens, then ~.
 func (t tokens) path(s string) (string, error) {
+	s, err := t.expand(s, commonTokens)
+	if err != nil {
+		return "", err
+	}
+	return t.tilde(s)
+}
+
+// expand is like [tokens.percent], but also expands environment variables such as ${VAR}.
+func (t tokens) expand(s, only string) (string, error) {
 	var b strings.Builder
 	for {
 		before, rest, ok := strings.Cut(s, "${")
@@ -98,12 +110,7 @@ func (t tokens) path(s string) (string, error) {
 		b.WriteString(strings.ReplaceAll(v, "%", "%%"))
 		s = after
 	}
-
-	s, err := t.percent(b.String(), "%hknpruidlLjC")
-	if err != nil {
-		return "", err
-	}
-	return t.tilde(s)
+	return t.percent(b.String(), only)
 }
 
 // tilde returns the absolute path for s, in which only a leading ~ is special.
