@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -118,7 +119,8 @@ func (v values) addPostQuantum(ctx context.Context, program string) {
 	}
 
 	out, _, err := run(ctx, program, "-G", "-T", "-F", os.DevNull, "default")
-	if err == nil && parse(out.text).first(keyword) == list {
+	sorted := func(list string) []string { return slices.Sorted(strings.SplitSeq(list, ",")) } // macOS changes only the order
+	if err == nil && slices.Equal(sorted(parse(out.text).first(keyword)), sorted(list)) {
 		v[keyword] = []string{exchange + "," + list}
 	}
 }

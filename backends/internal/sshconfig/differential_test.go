@@ -57,6 +57,7 @@ var conditions = []string{
 	"Host *", "Host lab", "Host Lab node?", "Host node* !node1", "Host l?b?", "Host a,lab", `Host "lab" gate`, "Host *.example.org",
 	"Match all", "Match host gate,LAB", "Match host *.example.org", "Match originalhost node*,!node1", "Match !host lab",
 	"Match user bob", "Match host lab,node* user bob,me", "Match !user Ann originalhost *", "Match localuser *", "Match !localuser *",
+	"Match final all", "Match final host gate,lab", "Match canonical", "Match host other exec false",
 }
 
 func pick(r *rand.Rand, list ...string) string { return list[r.IntN(len(list))] }

@@ -3,7 +3,7 @@
 //
 // If ssh is installed, it does the resolving, through `ssh -G` (ssh(1)). Only ssh itself knows its
 // version's Match, Include, canonical names and defaults. If there is no ssh, or only one from before
-// 2015, the package reads the files. It understands Host, Include, and Match with hosts and users. A file
+// 2015, the package reads the files. It understands Host, Include, and Match with hosts, users and final. A file
 // that it does not understand gives an error with the file's name, and is never partly applied.
 //
 // A [Host] contains no tokens: %h, ~ and ${VAR} are expanded as described under TOKENS in ssh_config(5),

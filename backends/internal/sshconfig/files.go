@@ -1,12 +1,9 @@
 package sshconfig
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/textfile"
@@ -23,22 +20,14 @@ func (q query) read() (Host, error) {
 		v["port"] = []string{q.port}
 	}
 
-	var sources []string
 	files := []string{q.config()}
 	if q.own {
 		files = append(files, nativePath(systemDir+"ssh_config"))
 	}
-	for _, name := range files {
-		r.dir = filepath.Dir(name)
-		err := r.read(name, 0)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return Host{}, &Error{Hint: "correct the file, or install the OpenSSH client, which supports every keyword",
-				Err: fmt.Errorf("read the ssh configuration: %w", err)}
-		}
-		sources = append(sources, name)
+	sources, err := r.readAll(files)
+	if err != nil {
+		return Host{}, &Error{Hint: "correct the file, or install the OpenSSH client, which supports every keyword",
+			Err: fmt.Errorf("read the ssh configuration: %w", err)}
 	}
 
 	if len(v["userknownhostsfile"]) == 0 {

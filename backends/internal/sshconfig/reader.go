@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -27,30 +28,73 @@ var currentKeywords = map[string]string{
 // TestReadingMatchesOpenSSH compares the two.
 type reader struct {
 	query
-	dir    string // where the relative paths of Include start
 	values values
+	dir    string // where the relative paths of Include start
+
+	wantsFinal bool   // a line with Match final has asked for a second pass over the files
+	finalName  string // the host's real name during the second pass; empty during the first
+}
+
+// readAll reads the top-level files, and returns those that exist. Like ssh, it reads them again with the host's real name
+// if they have Match final, as Red Hat's do.
+func (r *reader) readAll(files []string) ([]string, error) {
+	found, err := r.pass(files)
+	if err != nil || !r.wantsFinal {
+		return found, err
+	}
+
+	name, err := r.hostName()
+	if err != nil {
+		return nil, err
+	}
+	r.finalName = strings.ToLower(name)
+	return r.pass(files)
+}
+
+// pass reads the top-level files once, and returns those that exist.
+func (r *reader) pass(files []string) (found []string, err error) {
+	for _, name := range files {
+		r.dir = filepath.Dir(name)
+		err := r.read(name, scope{applies: true})
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, name)
+	}
+	return found, nil
+}
+
+// A scope describes the place from which a file is included.
+type scope struct {
+	depth   int
+	applies bool // if it is false, the file can only ask for a second pass
 }
 
 // read adds the values of a file. For most keywords the first value counts.
-func (r reader) read(name string, depth int) error {
+func (r *reader) read(name string, s scope) error {
 	text, err := readFile(name)
 	if err != nil {
 		return err
 	}
 
-	active := true
+	active := s.applies
 	for i, line := range strings.Split(string(text), "\n") {
 		d, err := parseDirective(line)
 		switch {
 		case err != nil: // reported below
 		case d.keyword == "host":
-			active = matchesList(r.host, d.args)
+			active = s.applies && matchesList(cmp.Or(r.finalName, r.host), d.args)
 		case d.keyword == "match":
-			active, err = r.match(d.args)
-		case d.keyword == "" || !active: // the line does not apply
+			active, err = r.match(d.args, s)
 		case d.keyword == "include":
-			err = r.include(d.args, depth+1)
-		default:
+			err = r.include(d.args, scope{s.depth + 1, active})
+			if s.applies && !active {
+				err = nil // the files are for other hosts
+			}
+		case d.keyword != "" && active:
 			err = r.set(d)
 		}
 		if err != nil {
@@ -60,8 +104,8 @@ func (r reader) read(name string, depth int) error {
 	return nil
 }
 
-func (r reader) include(patterns []string, depth int) error {
-	if depth > maxIncludeDepth {
+func (r *reader) include(patterns []string, s scope) error {
+	if s.depth > maxIncludeDepth {
 		return errors.New("the Include lines form a cycle")
 	}
 
@@ -76,7 +120,7 @@ func (r reader) include(patterns []string, depth int) error {
 		}
 
 		for _, name := range files {
-			err := r.read(name, depth)
+			err := r.read(name, s)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
@@ -85,8 +129,8 @@ func (r reader) include(patterns []string, depth int) error {
 	return nil
 }
 
-// match evaluates the criteria of a Match line with the values so far.
-func (r reader) match(args []string) (bool, error) {
+// match evaluates the criteria of a Match line with the values so far. As in ssh, those after one that has failed do not count.
+func (r *reader) match(args []string, s scope) (bool, error) {
 	hostName, err := r.hostName()
 	if err != nil {
 		return false, err
@@ -98,29 +142,38 @@ func (r reader) match(args []string) (bool, error) {
 		"localuser":    LocalUser(),
 	}
 
-	all := true
+	all := s.applies
 	for len(args) > 0 {
-		criterion, negated := strings.CutPrefix(strings.ToLower(args[0]), "!")
-		if criterion == "all" && len(args) == 1 {
-			return all && !negated, nil
-		}
+		word := args[0]
+		args = args[1:]
+		criterion, negated := strings.CutPrefix(strings.ToLower(word), "!")
 		subject, known := subjects[criterion]
-		if !known || len(args) == 1 {
-			return false, fmt.Errorf("only ssh can evaluate Match %s", args[0])
-		}
 
-		patterns := args[1]
-		if strings.HasSuffix(criterion, "host") {
-			patterns = strings.ToLower(patterns)
+		switch {
+		case criterion == "all" && len(args) == 0:
+			all = all && !negated
+		case criterion == "final", criterion == "canonical":
+			r.wantsFinal = r.wantsFinal || strings.EqualFold(word, "final")
+			all = all && (r.finalName != "") != negated
+		case known && len(args) > 0:
+			patterns := args[0]
+			args = args[1:]
+			if strings.HasSuffix(criterion, "host") {
+				patterns = strings.ToLower(patterns)
+			}
+			all = all && matchesList(subject, strings.Split(patterns, ",")) != negated
+		case all:
+			return false, fmt.Errorf("only ssh can evaluate Match %s", word)
 		}
-		all = all && matchesList(subject, strings.Split(patterns, ",")) != negated
-		args = args[2:]
 	}
 	return all, nil
 }
 
 // hostName returns the expanded HostName, or else the name of the query.
-func (r reader) hostName() (string, error) {
+func (r *reader) hostName() (string, error) {
+	if r.finalName != "" {
+		return r.finalName, nil
+	}
 	name := r.values.first("hostname")
 	if name == "" {
 		return r.host, nil
@@ -135,7 +188,7 @@ func (r reader) hostName() (string, error) {
 }
 
 // set records the value of a line that applies to the host.
-func (r reader) set(d directive) error {
+func (r *reader) set(d directive) error {
 	v := r.values
 	keyword := cmp.Or(currentKeywords[d.keyword], d.keyword)
 	value := strings.Join(d.args, " ")

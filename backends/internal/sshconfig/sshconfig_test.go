@@ -183,7 +183,7 @@ func TestInvalidConfiguration(t *testing.T) {
 		"open variable":  {"IdentityFile ${HOME/x\n", "${HOME/x", "${HOME/x"},
 		"user":           {"IdentityFile ~nobody.of.this.name/x\n", "nobody.of.this.name", "nobody.of.this.name"},
 		"exec":           {"Match exec true\n  User x\n", "", "Match exec"},
-		"final":          {"Match final\n  User x\n", "", "Match final"},
+		"late exec":      {"Match final host h exec true\n  User x\n", "", "Match exec"},
 		"canonical name": {"CanonicalizeHostname yes\nCanonicalizeMaxDots 0\nHostName 192.0.2.1\n", "", "CanonicalizeHostname"},
 		"quote":          {"\nUser \"x\n", "line 2", "line 2"},
 		"jump token":     {"ProxyJump %d@gate\n", "%d", "%d"},
@@ -399,11 +399,51 @@ func TestReaderRefuses(t *testing.T) {
 func TestPostQuantumExchangeIsAllowedByDefault(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r sshconfig.Resolver) {
-		for config, want := range map[string]bool{"": true, "KexAlgorithms curve25519-sha256\n": false} {
+		for config, want := range map[string]bool{"": true, "KexAlgorithms ^ecdh-sha2-nistp256\n": true, "KexAlgorithms curve25519-sha256\n": false} {
 			h, err := r.Resolve(t.Context(), home(t, config), "h", "", "")
 			if got := h.Allows("kexalgorithms", "mlkem768x25519-sha256", true); err != nil || got != want {
 				t.Errorf("%q: got %v, %v; want %v", config, got, err, want)
 			}
 		}
 	})
+}
+
+// The files have the structure and the lines that these systems install, or that their users commonly write.
+func TestUsualConfigurations(t *testing.T) {
+	t.Parallel()
+	const include = "Include DIR/conf.d/*\n"
+	for name, files := range map[string]map[string]string{
+		"Debian": {"config": include + "Host *\n    SendEnv LANG LC_*\n    HashKnownHosts yes\n    GSSAPIAuthentication yes\nUser me\n"},
+		"Red Hat": {
+			"config":                include,
+			"conf.d/50-redhat.conf": "Match final all\n\tInclude DIR/policy\n\tGSSAPIAuthentication yes\n",
+			"policy":                "Ciphers aes256-gcm@openssh.com,aes256-ctr\nUser me\n",
+		},
+		"macOS": {
+			"config":           include + "Host *\n  IgnoreUnknown UseKeychain\n  UseKeychain yes\n  AddKeysToAgent yes\n  User me\n",
+			"conf.d/.DS_Store": "\x00\x01Bud1\n",
+			"conf.d/old/a":     "User other\n",
+		},
+		"Windows":                {"config": "Host h\r\n  IdentityFile \"C:\\Users\\A B\\.ssh\\key\"\r\n  ProxyCommand C:\\Windows\\ssh.exe -W %h:%p gate\r\n  User me\r\n"},
+		"probe for another host": {"config": "Match host cluster !exec \"nc -z %h 22\"\n  ProxyJump gate\nHost *\n  User me\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := home(t, "")
+			own := filepath.Join(dir, ".ssh")
+			for name, text := range files {
+				if err := os.MkdirAll(filepath.Dir(filepath.Join(own, name)), 0o700); err != nil {
+					t.Fatal(err)
+				}
+				write(t, filepath.Join(own, name), strings.ReplaceAll(text, "DIR", own))
+			}
+
+			both(t, func(t *testing.T, r sshconfig.Resolver) {
+				h, err := r.Resolve(t.Context(), dir, "h", "", "")
+				if err != nil || h.User != "me" {
+					t.Errorf("got the user %q and the error %v, want me", h.User, err)
+				}
+			})
+		})
+	}
 }

@@ -2,7 +2,9 @@ package sshconfig
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -144,5 +146,13 @@ func includedFiles(pattern, dir, home string) ([]string, error) {
 	} else if !filepath.IsAbs(pattern) {
 		pattern = filepath.Join(dir, pattern)
 	}
-	return filepath.Glob(pattern)
+
+	// ssh's wildcards do not match a leading dot, as in an editor's swap file, and it finds no lines in a directory.
+	files, err := filepath.Glob(pattern)
+	isHidden := func(name string) bool { return strings.HasPrefix(filepath.Base(name), ".") }
+	return slices.DeleteFunc(files, func(name string) bool {
+		info, err := os.Stat(name)
+		isDir := err == nil && info.IsDir()
+		return isDir || (isHidden(name) && !isHidden(pattern))
+	}), err
 }
