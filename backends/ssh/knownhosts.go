@@ -124,9 +124,7 @@ func (k *knownHosts) parse(files []string) (gossh.HostKeyCallback, error) {
 	for i, name := range files {
 		kept := make([][]byte, len(k.lines[name]))
 		for i, line := range k.lines[name] {
-			if validKnownHostsLine(line) {
-				kept[i] = line
-			}
+			kept[i] = forLibrary(line)
 		}
 
 		tmp := filepath.Join(dir, fmt.Sprint(i))
@@ -156,30 +154,34 @@ func (k *knownHosts) parse(files []string) (gossh.HostKeyCallback, error) {
 	}, nil
 }
 
-// validKnownHostsLine reports whether the library can read the line.
-func validKnownHostsLine(line []byte) bool {
+// forLibrary returns a line of known_hosts with its host names in lower case, because ssh(1) ignores their case and the
+// library does not. It returns nil if the library cannot read the line.
+func forLibrary(line []byte) []byte {
 	line = bytes.TrimSpace(line)
 	if len(line) == 0 || line[0] == '#' {
-		return false
+		return nil
 	}
 
 	marker, hosts, _, _, rest, err := gossh.ParseKnownHosts(line)
 	knownMarker := marker == "" || marker == "cert-authority" || marker == "revoked"
 	if err != nil || len(rest) > 0 || !knownMarker {
-		return false
+		return nil
 	}
 
 	for _, h := range hosts {
 		switch {
 		case h == "" || h == "!":
-			return false
+			return nil
 		case strings.HasPrefix(h, "|"):
 			if len(hosts) != 1 || strings.Count(h, "|") != 3 || !strings.HasPrefix(h, "|1|") {
-				return false
+				return nil
 			}
+			return line // a hash
 		}
 	}
-	return true
+
+	names := []byte(strings.Join(hosts, ","))
+	return bytes.Replace(line, names, bytes.ToLower(names), 1)
 }
 
 // readFile reads a text file of at most limit bytes, and converts it to UTF-8.

@@ -104,6 +104,7 @@ func TestRestrictionsMatchOpenSSH(t *testing.T) {
 		"command revokes key":    {prints("@revoked * " + publicText(key)), nil, false},
 		"command revokes signer": {prints("@revoked * " + publicText(ca)), cert, false},
 		"command fails":          {"KnownHostsCommand /bin/cat /no/such/file", nil, false},
+		"other key in capitals":  {"StrictHostKeyChecking accept-new\nUserKnownHostsFile " + writeFile(t, t.TempDir()+"/known", "H "+publicText(other)), nil, false},
 		"long RSA host key":      {"RequiredRSASize 2048", rs, true},
 		"short RSA host key":     {"RequiredRSASize 3072\nIdentityFile DIR/ed", rs, false},
 		"short RSA user key":     {"RequiredRSASize 3072", nil, false},
