@@ -3,6 +3,7 @@ package budget_test
 import (
 	"errors"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -327,6 +328,23 @@ func TestLaggingOrderIsRepeated(t *testing.T) {
 			}
 		} else if b.MayGrow() || b.Committed() != 0 {
 			t.Errorf("MayGrow = %v, Committed = %v; want false and 0", b.MayGrow(), b.Committed())
+		}
+	}
+}
+
+func TestOldOrderIsNotRepeated(t *testing.T) {
+	for lifetime, gap := range map[time.Duration]time.Duration{time.Hour: 55 * time.Minute, 2 * time.Minute: 2 * time.Minute} {
+		cfg := config()
+		cfg.Lifetime = lifetime
+		cfg.MinLifetime = lifetime
+		b := newBench(five(), cfg, 2)
+		old := b.order(t)
+		b.Launched(b.now, old, iaas.Refusal{Cause: iaas.Lagging})
+
+		b.now = b.now.Add(gap)
+		b.pass(30 * time.Second)
+		if slices.Contains(b.orders, old) || b.Count() != 1 {
+			t.Errorf("after %v of %v: got %d instances, from the old order: %v; want one from a new order", gap, lifetime, b.Count(), slices.Contains(b.orders, old))
 		}
 	}
 }

@@ -283,6 +283,12 @@ func (planner *Planner) repeatLagging(now time.Time, o *Order) {
 		o.drop()
 		return
 	}
+	hasSlept := now.Sub(o.lastCall) >= iaas.Lag
+	if hasSlept || !now.Before(o.Expires) { // the instances would cost money, but have too little of their lifetime left
+		o.drop()
+		planner.fail(o, "a request for instances became too old while the provider did not know its new resources")
+		return
+	}
 
 	pause := min(max(o.lastCall.Sub(o.at)/2, lagPause), retryPause)
 	if now.Sub(o.lastCall) >= pause {
