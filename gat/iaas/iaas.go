@@ -179,6 +179,9 @@ type Firewall struct {
 	Port    uint16         `json:"port,omitempty"`  // a TCP port that is open to everybody; 0 means none
 
 	Labels map[string]string `json:"labels,omitempty"` // see [Rules]
+
+	// Pending means that the firewall exists, but is too new for the provider to accept its rules. Call [Cloud.Admit] again.
+	Pending bool `json:"pending,omitempty"`
 }
 
 // MaxUserData is the largest [Order.UserData], in bytes.

@@ -32,6 +32,10 @@ func (c *Client) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, err
 		f.Allow = []netip.Prefix{own}
 	}
 	err := c.admit(ctx, &f)
+	if f.ID != "" && has(err, "InvalidGroup.NotFound") {
+		f.Pending = true
+		return f, nil
+	}
 	if has(err, "InvalidGroup", "InvalidPermission") { // the listing was out of date
 		return f, &gat.Error{Class: gat.Transient, Err: err}
 	}

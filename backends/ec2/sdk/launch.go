@@ -28,7 +28,9 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 	}
 
 	if o.Fleet {
-		if _, exists := c.created.recent(o.Name()); !exists {
+		if id, exists := c.created.recent(o.Name()); exists {
+			made(iaas.KindTemplate, &id) // the caller has not seen it if the earlier call has failed
+		} else {
 			switch out, err := c.api.CreateLaunchTemplate(ctx, templateInput(o)); {
 			case err == nil && out.LaunchTemplate != nil:
 				made(iaas.KindTemplate, out.LaunchTemplate.LaunchTemplateId)

@@ -294,6 +294,17 @@ func TestDelays(t *testing.T) {
 	u.clean(1)
 }
 
+func TestInterruptBeforeGroupIsKnown(t *testing.T) {
+	u := newUser(t, ec2test.Faults{Delays: ec2test.Delays{Resources: 40 * time.Second}})
+	run := u.start("run --max-cost 1 true")
+	u.await("a new security group", func() bool { return len(u.cloud.Calls("AuthorizeSecurityGroupIngress")) > 0 })
+	if err := run.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	run.end(130)
+	u.clean(0)
+}
+
 func TestBareMetal(t *testing.T) {
 	u := newUser(t, ec2test.Faults{Delays: ec2test.Delays{Boot: budget.LoginTimeout + 15*time.Second}})
 	u.sites("type = \"c5.metal\"\nprice = 5")

@@ -33,6 +33,7 @@ type Behavior struct {
 	NoFleets     bool
 	NoAddresses  bool // new instances never get an address
 	Unlisted     bool // listings omit instances, as they may during [iaas.Lag]
+	NewFirewalls bool // firewalls are pending, and listings omit them
 
 	ClockAhead time.Duration // difference between the provider's clock and this machine's
 	Price      iaas.Money    // replaces [Price], unless it is 0
@@ -162,6 +163,7 @@ func (l *login) Describe(_ context.Context, q iaas.Query) (iaas.Catalogue, error
 func (l *login) Admit(_ context.Context, f iaas.Firewall) (iaas.Firewall, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	f.Pending = l.behavior.NewFirewalls
 	for _, r := range l.resources {
 		if r.Name() == f.Name() && r.State != iaas.Gone {
 			f.ID = r.ID
@@ -239,6 +241,9 @@ func (l *login) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
 		visible := f.All && r.State != iaas.Gone
 		if r.Kind == iaas.KindInstance {
 			visible = !l.behavior.Unlisted
+		}
+		if r.Kind == iaas.KindFirewall && l.behavior.NewFirewalls {
+			visible = false
 		}
 		if selected && visible {
 			listing.Resources = append(listing.Resources, r)

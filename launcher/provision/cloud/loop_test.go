@@ -335,6 +335,20 @@ func TestInterruptWaitsForPendingOrder(t *testing.T) {
 	})
 }
 
+// The run may end before the provider lists its firewall. No instance starts behind a firewall without rules.
+func TestPendingFirewallIsRemoved(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.provider.Set(cloudtest.Behavior{NewFirewalls: true})
+		must(t, w.start(1))
+		if ids := w.provider.Existing(iaas.KindFirewall); len(ids) != 1 {
+			t.Fatalf("got the firewalls %q, want one", ids)
+		}
+
+		w.finishClean()
+		w.want(0, 0)
+	})
+}
+
 func TestFinalCost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		began := time.Now()
