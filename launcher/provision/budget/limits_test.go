@@ -332,6 +332,16 @@ func TestLaggingOrderIsRepeated(t *testing.T) {
 	}
 }
 
+// The order will be sent again, so no other may use its money.
+func TestLaggingOrderKeepsItsMoney(t *testing.T) {
+	b := newBench(five(), config(), 2)
+	b.refuse = func(*budget.Order) iaas.Cause { return iaas.Lagging }
+	b.pass(time.Minute)
+	if got, want := b.Committed(), b.orders[0].Total(); got != want {
+		t.Errorf("Committed = %v, want %v", got, want)
+	}
+}
+
 func TestOldOrderIsNotRepeated(t *testing.T) {
 	for lifetime, gap := range map[time.Duration]time.Duration{time.Hour: 55 * time.Minute, 2 * time.Minute: 2 * time.Minute} {
 		cfg := config()
