@@ -56,14 +56,10 @@ type putter struct {
 	skipRetries bool // see retryHeld
 }
 
-// Put applies the results, and calls report with each message for the user. The map failed holds the
-// directories of the tasks that may run again. When Put returns, its changes are on disk. After an error,
-// the files that are not in place remain in the tasks' directories, and Put can be called again. That includes
-// [ErrConflict].
-func (r *Run) Put(failed map[string]bool, report func(Line)) error {
+func newPutter(r *Run, report func(Line)) (*putter, error) {
 	out, err := os.Stat(r.Out)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	p := &putter{
@@ -76,6 +72,18 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	maps.DeleteFunc(p.earlier, func(_ string, f project.PlacedFile) bool { return f.Lapsed })
 	if r.Watched {
 		p.summary.from = r.Layout.Root
+	}
+	return p, nil
+}
+
+// Put applies the results, and calls report with each message for the user. The map failed holds the
+// directories of the tasks that may run again. When Put returns, its changes are on disk. After an error,
+// the files that are not in place remain in the tasks' directories, and Put can be called again. That includes
+// [ErrConflict].
+func (r *Run) Put(failed map[string]bool, report func(Line)) error {
+	p, err := newPutter(r, report)
+	if err != nil {
+		return err
 	}
 
 	list, err := p.prepare(failed)
@@ -359,9 +367,6 @@ func (p *putter) putAll(list []*result) {
 
 	for _, f := range files {
 		err := p.retryHeld(p.put, f)
-		if p.afterPut != nil {
-			p.afterPut(f.path)
-		}
 		if err == nil {
 			p.applied = append(p.applied, f)
 			continue

@@ -262,15 +262,14 @@ func TestKilledInTheMiddle(t *testing.T) {
 	if state := os.Getenv("INPLACE_STATE"); state != "" {
 		r, err := inplace.Open(state)
 		must(t, err)
-		r.AfterPut(func(path string) {
+		must(t, r.PutEach(func(path string) {
 			switch filepath.Base(path) {
 			case "100":
 				fmt.Println("kill me")
 			case "250": // wait here to be killed
 				os.Stdin.Read(make([]byte, 1))
 			}
-		})
-		wantConflict(t, r.Put(nil, func(inplace.Line) {}))
+		}))
 		return
 	}
 	here := files{}

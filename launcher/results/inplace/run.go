@@ -90,8 +90,6 @@ type Run struct {
 
 	state string
 	mu    *sync.Mutex // held by NoteInputs and NoteCorrected
-
-	afterPut func(path string) // lets a test stop between two files; otherwise nil
 }
 
 // startDir returns the directory in which the run was started.
