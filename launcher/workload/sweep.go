@@ -91,11 +91,7 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 	reading.Note = func(text string) { r.job.Remarks = append(r.job.Remarks, text) }
 	reading.Warn = func(text string) { r.job.Warnings = append(r.job.Warnings, text) }
 
-	files := tasks.Files{Read: read, Glob: glob, Reading: reading}
-	if earlier := r.spec.Earlier; earlier != nil {
-		files.Earlier = earlier.Sweep
-	}
-	sweep, err := tasks.Parse(wanted, files)
+	sweep, err := tasks.Parse(wanted, tasks.Files{Read: read, Glob: glob, Reading: reading})
 	if err != nil && len(wanted.Grid) == 0 {
 		return nil, r.atArrayDirective(err)
 	}

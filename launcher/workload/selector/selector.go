@@ -219,6 +219,9 @@ func findValues(name string, texts, all []string) (map[string]bool, error) {
 			continue
 		}
 		for value := range strings.SplitSeq(text, ",") {
+			if !exists[value] && exists[value+".0"] { // the range 1-2:0.5 starts with 1.0
+				value += ".0"
+			}
 			if !exists[value] {
 				err := fmt.Errorf("%w task with %s=%q", ErrUnknown, name, value)
 				return nil, hint.Errorf(err, "use one of its values: %s", quotedList(distinct))

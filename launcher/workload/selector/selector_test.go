@@ -14,6 +14,7 @@ var (
 		{Name: "T", Values: []string{"1.5", "15", "2"}},
 		{Name: "seed", Values: []string{"1", "2"}},
 	}}
+	whole = &tasks.Sweep{Params: []tasks.Param{{Name: "T", Values: []string{"1.0", "1.5", "2.0", "2"}}}}
 	steps = &tasks.Sweep{Numbers: []int{30, 10, 20, 0}}
 	each  = &tasks.Sweep{Params: []tasks.Param{{Values: []string{"a", "b", "a,b", "c=d"}}}}
 	sheet = &tasks.Sweep{Params: []tasks.Param{
@@ -59,6 +60,8 @@ func TestSelect(t *testing.T) {
 		{grid, []string{"state=failed,running"}, []int{2, 3}},
 		{grid, []string{"state=done", "T=15"}, []int{4}},
 		{grid, []string{"state=stopped"}, nil},
+		{whole, []string{"T=1"}, []int{1}},
+		{whole, []string{"T=1,2"}, []int{1, 4}},
 		{steps, []string{"0-20"}, []int{10, 20, 0}},
 		{each, []string{"value=a,b"}, []int{3}},
 		{each, []string{"value=b,a"}, []int{1, 2}},

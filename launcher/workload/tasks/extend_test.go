@@ -113,3 +113,14 @@ func BenchmarkExtend(b *testing.B) {
 		})
 	}
 }
+
+func TestDecimalRangeNamesEarlierTasks(t *testing.T) {
+	earlier := &tasks.Sweep{Params: []tasks.Param{{Name: "x", Values: []string{"1", "2", "2.0"}}}}
+	sweep, err := tasks.Parse(tasks.Flags{Grid: []string{"x=a,1-3:1.0,1.0"}}, tasks.Files{Reading: tasks.Reading{Earlier: earlier}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := strings.Join(sweep.Params[0].Values, " "), "a 1 2.0 3.0 1.0"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

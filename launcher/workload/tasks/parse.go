@@ -47,15 +47,12 @@ func (f Flags) Lists() (names []string) {
 // Any reports whether the flags request a sweep.
 func (f Flags) Any() bool { return len(f.Array)+len(f.Each)+len(f.Table)+len(f.Grid) > 0 }
 
-// Files provides the file access that [Parse] needs for lists and globs, the rules for reading them, and the stored sweep.
+// Files provides the file access that [Parse] needs for lists and globs, and the rules for reading them.
 type Files struct {
 	Read func(name string) ([]byte, error)      // reads a file; "-" means standard input
 	Glob func(pattern string) ([]string, error) // returns the matching paths, in order
 
 	Reading
-
-	// Earlier is the sweep that a rerun extends, or nil. Ranges write whole numbers as it does, so that they name its tasks.
-	Earlier *Sweep
 }
 
 // earlierValues returns the values that a parameter has in f.Earlier.

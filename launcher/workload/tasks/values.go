@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -143,6 +144,10 @@ func (l list) values() []string {
 // that form is among the known values.
 func (l list) valuesLike(known []string) []string {
 	values := l.values()
+	if !slices.ContainsFunc(l, func(one item) bool { return one.span.decimals > 0 }) {
+		return values
+	}
+
 	isKnown := make(map[string]bool, len(known))
 	for _, value := range known {
 		isKnown[value] = true
