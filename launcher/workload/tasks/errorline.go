@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
@@ -65,11 +66,20 @@ func (o OutputEnds) Cause() string {
 	var lines []string
 	for rest := withoutFrames(text); len(rest) > 0 && len(lines) < maxCauseLines; {
 		line := strings.TrimSpace(LastLine(rest))
+		rest = bytes.TrimSpace(rest[:bytes.LastIndexByte(rest, '\n')+1])
+		if !strings.ContainsFunc(line, isAlphanumeric) { // a border, or only the code that resets the colour
+			continue
+		}
+
 		lines = slices.Insert(lines, 0, line)
 		if errorLabel.MatchString(line) {
 			return strings.Join(lines, " | ")
 		}
-		rest = bytes.TrimSpace(rest[:bytes.LastIndexByte(rest, '\n')+1])
 	}
-	return ErrorLine(text)
+	if len(lines) == 0 {
+		return ""
+	}
+	return lines[len(lines)-1]
 }
+
+func isAlphanumeric(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }

@@ -32,6 +32,9 @@ func TestCause(t *testing.T) {
 		{"ERROR: recovered\na\nb\nc\nd\n", "", "d"},
 		{"error = 0.1\nerror: 0.2\ndiverged\n", "", "diverged"},
 		{"Exception: bad\n\tat A.main(A.java:3)\n", "", "Exception: bad"},
+		{"\x1b[31mlost\a atoms\n\x1b[0m", "", "lost atoms"},
+		{"=====\nlost atoms\n=====\n", "", "lost atoms"},
+		{"ERROR: lost atoms\n-----\n\x1b[0m\n", "", "ERROR: lost atoms"},
 		{"\x1f\x8b\x08\x00data", "", ""},
 	} {
 		if got := (tasks.OutputEnds{Stdout: []byte(tt.stdout), Stderr: []byte(tt.stderr)}).Cause(); got != tt.want {
