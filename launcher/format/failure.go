@@ -25,15 +25,15 @@ func Flattened(err error) hint.Failures {
 // OneLine returns the printed form of [Flattened]: the message on one line, and each hint on a line of its own.
 func OneLine(err error) string { return Flattened(err).String() }
 
-// maxHintBytes limits the hints of one message together. A hint that lists the files to send can have thousands.
-const maxHintBytes = 16 << 10
+// MaxHintBytes limits the hints of one message together. A hint that lists the files to send can have thousands.
+const MaxHintBytes = 16 << 10
 
 // ShortenedFailures truncates the texts of failures to n bytes in all, and omits the failures for which there is no room.
-// Their hints do not count, and are never truncated, because the user pastes them. A hint that exceeds maxHintBytes
+// Their hints do not count, and are never truncated, because the user pastes them. A hint that exceeds MaxHintBytes
 // is omitted.
 func ShortenedFailures(failures hint.Failures, n int) hint.Failures {
 	var short hint.Failures
-	hintRoom := maxHintBytes
+	hintRoom := MaxHintBytes
 	for _, f := range failures {
 		n -= len(hint.SiteLabel(f.Site))
 		if n < min(len(f.Text), len("...")) {

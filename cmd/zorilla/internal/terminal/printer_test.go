@@ -254,9 +254,28 @@ func TestPackageStepsNameTheirSourceOnce(t *testing.T) {
 }
 
 func TestLongHintIsPrintedWhole(t *testing.T) {
-	advice := "add" + strings.Repeat(" --input a:b", maxLine)
+	advice := "add" + strings.Repeat(" --input a:b", maxLine/2)
 	message, hints, _ := strings.Cut(Plain(hint.Add(strings.Repeat("x", 2*maxLine), advice)), "\n")
 	if len(message) > maxLine+100 || !strings.HasSuffix(hints, advice) {
 		t.Errorf("got a message of %d bytes, and %d bytes for a hint of %d", len(message), len(hints), len(advice))
+	}
+}
+
+func TestHintsOfAnySizeAreBounded(t *testing.T) {
+	for size, count := range map[int]int{1 << 20: 1, format.MaxHintBytes - 100: 4} {
+		message := format.WithHints("failed", slices.Repeat([]string{strings.Repeat("x", size)}, count))
+		if got := len(Plain(message)); got > 2*format.MaxHintBytes {
+			t.Errorf("%d hints of %d bytes: printed %d bytes", count, size, got)
+		}
+	}
+}
+
+func TestCauseOfWorkerIsFromItsLastAttempt(t *testing.T) {
+	var e errorOutput
+	e.write(record.OutputWritten{Stream: record.Stderr, Data: []byte("old")})
+	e.observe(record.WorkerChanged{State: record.WorkerGranted})
+	e.write(record.OutputWritten{Stream: record.Stdout, Data: []byte("new")})
+	if got := e.causeInStdout(0); got != "new" {
+		t.Errorf("got %q, want new", got)
 	}
 }

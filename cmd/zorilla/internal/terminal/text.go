@@ -27,15 +27,23 @@ func printable(r rune) rune {
 // Plain makes a message safe to print. Messages can contain untrusted text from file names, remote
 // programs and servers. Plain replaces control characters and shortens very long lines. It indents all
 // lines but the first, so that they cannot be mistaken for separate zorilla messages. It quotes the
-// arguments in hints for the user's shell, and never shortens a hint, so that it can be pasted.
+// arguments in hints for the user's shell, and leaves hints whole up to [format.MaxHintBytes], so that they can be pasted.
 func Plain(s string) string {
 	s, hints := hint.Split(s)
 	lines := printableLines(s)
 	for i, l := range lines {
 		lines[i] = shorten(l)
 	}
+
+	room := format.MaxHintBytes // a remote program can print the label of a hint too
 	for _, h := range hints {
-		lines = append(lines, printableLines(hint.Add("", usershell.Current().Requote(h)))[1:]...)
+		for _, l := range printableLines(hint.Add("", usershell.Current().Requote(h)))[1:] {
+			if len(l) > room {
+				l = shorten(l)
+			}
+			room -= len(l)
+			lines = append(lines, l)
+		}
 	}
 	return strings.Join(lines, "\n  ")
 }
