@@ -223,6 +223,17 @@ func TestSetup(t *testing.T) {
 }
 
 // Other users can read the arguments of a process, and the lines may have secrets.
+func TestSetupMayChooseTerminal(t *testing.T) {
+	t.Parallel()
+	_, base := makeHome(t, nil)
+	for line, want := range map[string]string{"true": "TERM=dumb", "export TERM=xterm": "TERM=xterm"} {
+		state, err := shells(t).Setup(t.Context(), base, []string{line})
+		if err != nil || !has(state.Env, want) {
+			t.Errorf("%s: got %q, %v; want %s", line, state.Env, err, want)
+		}
+	}
+}
+
 func TestSetupIsNoArgument(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat("/proc/self/cmdline"); err != nil {

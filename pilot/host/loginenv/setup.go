@@ -126,7 +126,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 		initial := parseLimits(head)
 		changed := a.limits()
 		maps.DeleteFunc(changed, func(resource int, l Limit) bool { return l == initial[resource] })
-		return State{Env: withoutTransient(list, env), Limits: changed}, nil
+		return State{Env: withoutTransient(list, list), Limits: changed}, nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return State{}, fmt.Errorf("the setup lines did not finish within %v", SetupTimeout)
