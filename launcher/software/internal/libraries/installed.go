@@ -43,7 +43,8 @@ func findInstalled(o *source.FallbackOptions, room int, isOfSystem func(path str
 
 	s := new(Installed)
 	needs := &wire.Needs{Lenient: o.MayRun(source.EnvironmentChanger.MatchString)}
-	loader := native.NewLoader(o.Dir, "") // these programs were built for the distribution's libraries
+	loader := native.NewLoader(o.Dir, o.LibraryPath)
+	limit(loader, o.Untrusted, filepath.SplitList(o.LibraryPath), o.Warn)
 	for _, name := range o.Calls.NamesOnPath() {
 		program := installedProgram(o, name, isOfSystem)
 		if program == nil {
@@ -58,7 +59,6 @@ func findInstalled(o *source.FallbackOptions, room int, isOfSystem func(path str
 		})
 		var added []Library
 		for _, f := range loader.Resolve([]*native.File{program}).Libraries {
-			f.Own = false // any build of the library suits the distribution's program
 			if indexOf(s.Libraries, f.Name) < 0 {
 				more.Libraries = append(slices.Clip(more.Libraries), f.Binary)
 				added = append(added, libraryOf(f))
@@ -121,11 +121,13 @@ func marksToolOfHost(im wire.Import) bool {
 	return slices.Contains([]string{"libjli", "libpam", "libslurm", "libslurmfull", "libpbs", "libtorque"}, name)
 }
 
+// distributionDirs are the directories in which a distribution installs programs.
+var distributionDirs = strings.Fields("/bin /sbin /lib /lib64 /usr/bin /usr/sbin /usr/games /usr/lib /usr/lib64 /usr/libexec /usr/share")
+
 // isOfDistribution reports whether the system's package manager controls the directory of a file. Programs elsewhere,
-// as in /opt and /usr/local, may have a license that is limited to this machine.
+// as in /opt, /usr/local and a vendor's directory in /usr, may have a license that is limited to this machine.
 func isOfDistribution(file string) bool {
-	isBelow := func(dir string) bool { return strings.HasPrefix(file, dir+"/") }
-	return slices.ContainsFunc([]string{"/usr", "/bin", "/sbin", "/lib"}, isBelow) && !isBelow("/usr/local")
+	return slices.ContainsFunc(distributionDirs, func(dir string) bool { return strings.HasPrefix(file, dir+"/") })
 }
 
 func (in *Installed) Label() string { return "installed programs" }

@@ -6,13 +6,18 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 )
 
 func TestFindInstalled(t *testing.T) {
@@ -79,6 +84,70 @@ func TestFindInstalled(t *testing.T) {
 	}
 }
 
+// A sent program loads the library that it loads on this machine, even if the host has another of that name.
+func TestInstalledGetsOwnLibrary(t *testing.T) {
+	if _, err := exec.LookPath("cc"); err != nil {
+		t.Skip(err)
+	}
+	top, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(t.Context(), "sh", "-ec", `mkdir own host project
+		echo 'int f(void) { return 0; }' >f.c; cc -shared -fPIC -o own/libf.so f.c; cp own/libf.so host
+		echo 'int f(void); int main(void) { return f(); }' >m.c; cc -o tool m.c -Lown -lf
+		cp own/libf.so own/libpam.so; cc -o unlock m.c -Lown -lpam`)
+	build.Dir = top
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Setenv("PATH", top)
+
+	calls := command.Literal(top, []string{"sh", "-c", "tool; unlock"}, true).Calls() // the latter is a tool for logins
+	lacks := func(libraryPath string, untrusted project.Boundary) string {
+		o := &source.FallbackOptions{Calls: calls, Dir: top + "/project", LibraryPath: libraryPath, Untrusted: untrusted}
+		o.WorkerPath = func(string) (string, bool) { return "", false }
+		o.Warn = func(string) {}
+		_, needs := findInstalled(o, wire.MaxProgram, func(string) bool { return true })
+		host := native.ThisHost(native.NewLoader(top, top+"/host"))
+		return strings.Join(host.CheckInstalled(needs, func(string) bool { return false }).Lacks, " ")
+	}
+	if got := lacks(top+"/own", project.Boundary{}); got != "bin/tool libf.so" {
+		t.Errorf("the host gets %q", got)
+	}
+
+	// A link in an untrusted project does not cause a file of the user to be sent.
+	if err := os.Symlink("../own/libf.so", top+"/project/libf.so"); err != nil {
+		t.Fatal(err)
+	}
+	if got := lacks(".", project.Boundary{Dir: top + "/project"}); got != "bin/tool" {
+		t.Errorf("the host of an untrusted project gets %q", got)
+	}
+}
+
+// A host's programs come before the copies, and only the copies find the libraries that are sent.
+func TestInstalledEnvironment(t *testing.T) {
+	in := &Installed{Commands: []Library{{Name: "tool"}}, Libraries: []Library{{Name: "libf.so"}}}
+	w := &source.Plan{Lacks: []string{"bin/tool", "libf.so"}}
+	if err := in.Plan(w); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"PATH={PATH}:" + install.Tree + "/bin",
+		"LD_LIBRARY_PATH+=$ORIGIN/" + install.LibrariesBeside + ":{LD_LIBRARY_PATH}",
+		"LD_LIBRARY_PATH?=$ORIGIN/" + install.LibrariesBeside,
+	}
+	if !slices.Equal(w.Recipe.Env, want) {
+		t.Errorf("got %q, want %q", w.Recipe.Env, want)
+	}
+
+	for _, lacks := range []string{"bin/other", "bin/tool libother.so", "bin/tool ../key", "libf.so"} {
+		if in.Plan(&source.Plan{Lacks: strings.Fields(lacks)}) == nil {
+			t.Errorf("a host can request %s", lacks)
+		}
+	}
+}
+
 func TestIsOfDistribution(t *testing.T) {
 	for file, want := range map[string]bool{
 		"/usr/bin/a":       true,
@@ -86,6 +155,9 @@ func TestIsOfDistribution(t *testing.T) {
 		"/usr/lib/x/a":     true,
 		"/usr/local/bin/a": false,
 		"/opt/x/bin/a":     false,
+		"/usr/games/a":     true,
+		"/usr/libexec/a":   true,
+		"/usr/vendor/a":    false,
 		"/home/me/bin/a":   false,
 	} {
 		if isOfDistribution(file) != want {
