@@ -59,19 +59,20 @@ var boundToHost = lazyregexp.New(`^(?:` +
 	// Interpreters, besides those of IsInterpreter, and their tools. They need their language's library.
 	`[gmn]?awk|original-awk|busybox|[mr]?[kb]a?sh|pwsh|nodejs|luajit.*|(python|pypy|perl|php|octave|gnuplot)[-0-9].*|wish[0-9.]*|expect|` +
 	`guile-.*|r|erl|escript|sbcl|clisp|swipl|ocaml.*|ghci?(-.*)?|mono.*|dotnet|java[cp]?|jar|jshell|` +
+	`bsd-csh|yash|ksh93|raku(do)?|qjs|gjs|js[0-9]+|gforth.*|(chez|mit-)?scheme.*|csi|gst|ecl|gprolog|gp(-[0-9.]+)?|yorick|regina|` +
 	// Compilers and the build tools that need their installation.
 	`(.*-)?(cc|c\+\+|cpp|gcc|g\+\+|gfortran|f77|f95|clang|clang\+\+|flang)(-[0-9.]+)?|c[89]9|go|cargo|rustc|cmake|ctest|bazel|` +
 	// Logins.
 	`(gsi)?(ssh.*|scp|sftp)|autossh|mosh.*|rsh|rcp|rlogin|telnet|login|su|sudo.*|doas|pkexec|runuser|newgrp|passwd|` +
 	`k(init|list|destroy|su|passwd|switch|renew|5start)(\..*)?|aklog|(voms|grid)-proxy-.*|myproxy-.*|globus.*|` +
 	// Slurm, Grid Engine and PBS, LSF, and other schedulers.
-	`s(acct|acctmgr|alloc|attach|batch|bcast|cancel|control|crontab|diag|info|prio|queue|report|run|share|stat|trigger|view)|slurm.*|` +
+	`s(acct|acctmgr|alloc|attach|batch|bcast|cancel|control|crontab|diag|info|prio|queue|report|run|share|stat|trigger|view)|slurm.*|(un|re)?munge|` +
 	`q(acct|alter|conf|del|hold|host|login|make|mgr|mod|move|quota|rerun|resub|rls|rsh|select|sh|sig|stat|sub)|pbs.*|sge_.*|` +
 	`b(acct|hist|hosts|jobs|kill|launch|mod|peek|queues|resume|stop|sub)|lsrun|jsrun|aprun|condor_.*|flux|oar(sub|stat|del|sh)|at|batch|crontab|` +
 	// MPI.
 	`mpi(run|exec|cc|CC|cxx|c\+\+|f77|f90|fort|chversion|vars)([._-].*)?|orte.*|ompi[-_].*|opal_.*|prte.*|prun|pmix_.*|hydra_.*|osh(run|cc)|shmemrun|ucx_.*|` +
 	// GPUs.
-	`nvidia-.*|nv(cc|prof|top|link|disasm)|cuda-.*|cuobjdump|ptxas|nsys|ncu|dcgmi|compute-sanitizer|roc(m|prof).*|amd-smi|hip(cc|config)|clinfo|xpu-smi|intel_gpu_.*|` +
+	`nvidia-.*|nv(cc|prof|top|link|disasm)|cuda-.*|cuobjdump|ptxas|nsys|ncu|dcgmi|compute-sanitizer|roc(m|prof).*|amd-smi|hip(cc|config)|clinfo|vulkaninfo|glxinfo|radeontop|xpu-smi|intel_gpu_.*|` +
 	// Containers, and the administration of the host. Scripts test for the latter to recognize the system.
 	`apptainer|singularity|docker.*|podman|enroot|apt(-.*)?|dpkg(-.*)?|rpm|dnf|yum|zypper|pacman|snap|systemctl|systemd-.*|journalctl|u?mount|ldconfig|getent|locale)$`)
 

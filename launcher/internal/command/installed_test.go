@@ -42,7 +42,8 @@ func TestNamesInMakefile(t *testing.T) {
 func TestIsBoundToHost(t *testing.T) {
 	for want, names := range map[bool]string{
 		true: `python3.11 perl Rscript gawk java uv x86_64-linux-gnu-gcc-12 ssh ssh-add kinit sudo sbatch squeue qsub bsub condor_q
-			mpirun mpiexec.hydra orted nvidia-smi nvcc rocm-smi docker apt-get`,
+			mpirun mpiexec.hydra orted nvidia-smi nvcc rocm-smi docker apt-get
+			rakudo qjs gforth chezscheme scheme bsd-csh yash ksh93 pypy3-c munge opal_wrapper mpicc.openmpi radeontop vulkaninfo`,
 		false: "make samtools bwa jq xz bc sqlite3 time split shuf mpileup ssw-align qhull",
 	} {
 		for name := range strings.FieldsSeq(names) {
