@@ -3,6 +3,7 @@ package command
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
@@ -59,7 +60,11 @@ func startsJava(script string, calls Calls) bool {
 		return true
 	}
 
-	code := prose.ReplaceAllString(ScriptText(script), "")
+	text := ScriptText(script)
+	if !strings.Contains(text, "java") && !strings.Contains(text, "JAVA") { // the patterns are slow for a large script
+		return false
+	}
+	code := prose.ReplaceAllString(text, "")
 	if !javaWord.MatchString(code) {
 		return false
 	}
