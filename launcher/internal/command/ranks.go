@@ -12,6 +12,8 @@ type MPILaunch struct {
 	Starter string // the name of the program, such as "mpiexec"
 	Ranks   int    // the total number of processes; 0 if the call does not state it
 	Hosts   bool   // an option such as --host or --hostfile selects the hosts
+	// Computed is set if the call has a number of processes that only the shell knows.
+	Computed bool
 }
 
 // MPILaunch returns the call of mpirun with the most processes in the command, its shell command line or
@@ -70,8 +72,7 @@ func ParseMPILaunch(call []string) MPILaunch {
 		if end < 0 {
 			end = len(args)
 		}
-		ranks, hosts := parseMPIOptions(args[:end])
-		launch.Hosts = launch.Hosts || hosts
+		ranks := launch.readOptions(args[:end])
 		if ranks == 0 {
 			return launch
 		}
@@ -82,9 +83,8 @@ func ParseMPILaunch(call []string) MPILaunch {
 	return launch
 }
 
-// parseMPIOptions returns the number of processes for one program of mpirun, or 0, and reports whether its
-// options name hosts.
-func parseMPIOptions(args []string) (ranks int, hosts bool) {
+// readOptions records the options for one program of mpirun. It returns the number of its processes, or 0.
+func (launch *MPILaunch) readOptions(args []string) (ranks int) {
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "--" {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(args[0], "-"), "=")
 		args = args[1:]
@@ -99,14 +99,15 @@ func parseMPIOptions(args []string) (ranks int, hosts bool) {
 		if isPair && !strings.Contains(value, "=") && len(args) > 0 { // MPICH also accepts -env NAME=VALUE
 			args = args[1:]
 		}
-		hosts = hosts || isHost
+		launch.Hosts = launch.Hosts || isHost
 		if isCount {
 			n, err := strconv.ParseUint(value, 10, 24)
 			if err != nil {
-				return 0, hosts // treat an invalid count as unknown; mpirun reports it
+				launch.Computed = value == ""
+				return 0 // treat an invalid count as unknown; mpirun reports it
 			}
 			ranks = int(n)
 		}
 	}
-	return ranks, hosts
+	return ranks
 }
