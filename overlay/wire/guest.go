@@ -9,7 +9,7 @@ import (
 // build, but a guest runs its owner's. A guest is therefore admitted only if both have the same version.
 //
 // [Join] and [Admitted] carry the version, so their encoding must never change.
-const Protocol = 15
+const Protocol = 16
 
 const guestPrefix = "guest-"
 

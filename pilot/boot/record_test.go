@@ -86,7 +86,7 @@ func TestBootRoundTrip(t *testing.T) {
 
 // TestBootBytes checks the exact encoding of a hub's boot record.
 func TestBootBytes(t *testing.T) {
-	const want = `{"v":15,"session":"abcdefgh","site":"das5","role":"hub","pin":"PIN","token":"token","secret":"SECRET",` +
+	const want = `{"v":16,"session":"abcdefgh","site":"das5","role":"hub","pin":"PIN","token":"token","secret":"SECRET",` +
 		`"publish":["/shared/boot-1.hubs","/shared/boot-2.hubs"],"base":"/tmp/zorilla-0","socket":"pilot-0.sock","name":"node001",` +
 		`"slots":2,"cores":4,"memory":1073741824,"disk":2147483648,"lease":"10m0s","idle":"1s","walltime":"1h30m0s","nice":19,"verbose":true,` +
 		`"hub_cpu":100,"hub_bandwidth":10000000}`
@@ -202,7 +202,7 @@ func FuzzReadBoot(f *testing.F) {
 		}
 		f.Add(good)
 	}
-	f.Add([]byte(`{"v":15,"role":"hub"}`))
+	f.Add([]byte(`{"v":16,"role":"hub"}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, err := boot.Read(bytes.NewReader(data))
 		if err != nil {

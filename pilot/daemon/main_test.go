@@ -37,9 +37,9 @@ const noHome = "HOME=/nonexistent"
 const testPolicy = "TEST_POLICY"
 
 // keepRecord is a boot record whose file the agent must not remove.
-var keepRecord = strings.Replace(record, `"v":15`, `"v":15,"keep":true`, 1)
+var keepRecord = strings.Replace(record, `"v":16`, `"v":16,"keep":true`, 1)
 
-const record = `{"v":15,"session":"abcdefgh","site":"s","role":"pilot","hubs":["tcp:h:1"],"base":"/tmp","lease":"1m",` +
+const record = `{"v":16,"session":"abcdefgh","site":"s","role":"pilot","hubs":["tcp:h:1"],"base":"/tmp","lease":"1m",` +
 	`"pin":"0000000000000000000000000000000000000000000000000000000000000000","token":"t","secret":"00000000000000000000000000000000"}`
 
 func TestBootFile(t *testing.T) {
