@@ -104,6 +104,9 @@ type Dialect struct {
 	// the reason for its state. Nil means never. Missing exit statuses are always looked up.
 	NeedsLookup func(st gat.JobStatus) bool
 
+	// Explaining is nil if the listing's reasons are never ambiguous.
+	Explaining *Explaining
+
 	// Cancel returns the command line that cancels jobs. Gone matches the lines of its error output that
 	// mean that a job has already ended or never existed.
 	Cancel func(ids []gat.JobID) []string

@@ -47,6 +47,8 @@ type memo struct {
 	hasRun     bool          // a listing has shown the job as running
 	lookedUpAt time.Time     // time of the listing that caused the last accounting lookup
 	accounted  gat.JobStatus // result of the last accounting lookup
+
+	explanation explanation
 }
 
 // maxMemos is the maximum number of jobs about which a login caches information.

@@ -45,6 +45,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if err := l.lookUp(ctx, listing, when, valid); err != nil {
 		return nil, err
 	}
+	l.explain(ctx, listing, when, valid)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -222,6 +223,8 @@ func (l *login) resolveStatus(id gat.JobID, listing *Listing, when time.Time) ga
 		st = m.accounted
 	case agree && l.d.needsLookup(st) && m.accounted.Reason != "":
 		st.Reason = m.accounted.Reason
+	case m.explanation.explains(st):
+		st = m.explanation.status
 	case listed: // the listing has the status
 	case m.submitted.After(when):
 		st = gat.JobStatus{State: gat.Queued, Exit: -1, Assumed: true} // the listing predates the submission

@@ -1,12 +1,10 @@
 package slurm
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
-	"github.com/zorilla-grid/zorilla/gat"
 )
 
 // The hints for a job that its partition forbids.
@@ -133,43 +131,4 @@ func markForbidden(f *batch.Facts, s map[string][]string) {
 			q.Why = r.why
 		}
 	}
-}
-
-// explainForbidden corrects the status of the jobs that wait with the reason PartitionConfig because their partitions
-// forbid them. Since 23.02, Slurm gives a forbidden account the same reason as a job that is too large.
-func explainForbidden(l *batch.Listing, s map[string][]string) {
-	a := parseAccess(s)
-	for _, line := range s["waiting"] {
-		p := strings.Split(line, "|") // ID, reason, partitions, account and QOS
-		if len(p) != 5 {
-			continue
-		}
-		id := gat.JobID(p[0])
-		st := l.Jobs[id]
-		seemsTooLarge := st.State == gat.Held && st.Key != ""
-		if !seemsTooLarge {
-			continue // the job has changed since the listing
-		}
-
-		partitions := splitList(p[2])
-		check := func(partition string) refusal { return a.check(partition, known(p[3]), known(p[4])) }
-		admits := func(partition string) bool { return check(partition).why == "" }
-		if len(partitions) == 0 || slices.ContainsFunc(partitions, admits) {
-			continue
-		}
-
-		r := check(partitions[0])
-		st.Reason = fmt.Sprintf("%s: the job, with the account %s, is not permitted in the partition %s, which is %s", p[1], p[3], partitions[0], r.why)
-		st.Key = ""
-		st.Hint = r.hint
-		l.Jobs[id] = st
-	}
-}
-
-// known returns a field of squeue as a list, which is empty if the field has no value.
-func known(field string) []string {
-	if field == "(null)" {
-		return nil
-	}
-	return splitList(field)
 }

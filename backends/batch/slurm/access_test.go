@@ -2,12 +2,16 @@ package slurm_test
 
 import (
 	"cmp"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
+	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
@@ -19,6 +23,7 @@ type cluster struct {
 	rules    string // the settings of the partition p. The partition open has none.
 	private  bool   // PrivateData=users hides the accounts of others
 	queue    string // the partitions of the waiting job 7_1
+	reason   string // that job's reason; PartitionConfig by default
 }
 
 // run returns the output of a dialect's shell code.
@@ -52,18 +57,20 @@ sacctmgr() {
 	*ParentName) ` + tree + ` ;;
 	esac
 }
-squeue() {
-	case $* in
-	*%q) echo '7_1|PartitionConfig|` + cmp.Or(c.queue, "p") + `|physics|normal' ;;
-	*) printf '%s\n' 'JOBID|STATE|REASON|NAME' '7_1|PENDING|PartitionConfig|n' ;;
-	esac
-}
+squeue() { echo "7_1|` + cmp.Or(c.reason, "PartitionConfig") + `|` + cmp.Or(c.queue, "p") + `|physics|normal"; }
 `
 	out, err := exec.Command("/bin/sh", "-c", commands+text).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(out)
+}
+
+// explained returns the status of the job 7_1 after the query for ambiguous reasons.
+func (c cluster) explained(t *testing.T) gat.JobStatus {
+	t.Helper()
+	x := slurm.Dialect().Explaining
+	return x.Parse(c.run(t, x.Script)).Jobs["7_1"]
 }
 
 // The rules are in slurm.conf(5), and in part_policy_valid_acct and part_policy_valid_qos of partition_mgr.c.
@@ -109,23 +116,77 @@ func TestUsablePartitions(t *testing.T) {
 func TestCauseOfPartitionConfig(t *testing.T) {
 	t.Parallel()
 	for c, hinted := range map[cluster]string{
-		{rules: "AllowAccounts=arts"}:                  "--set account=",
-		{rules: "DenyAccounts=science"}:                "--set account=",
-		{rules: "AllowQos=low"}:                        "--qos=",
-		{rules: "AllowGroups=adm"}:                     "--set queue=",
-		{rules: "AllowAccounts=science"}:               "",
-		{rules: "AllowAccounts=arts", queue: "p,open"}: "",
+		{rules: "AllowAccounts=arts"}:               "--set account=",
+		{rules: "DenyAccounts=science"}:             "--set account=",
+		{rules: "AllowQos=low"}:                     "--qos=",
+		{rules: "AllowGroups=adm"}:                  "--set queue=",
+		{rules: "AllowAccounts=science"}:            "",
+		{queue: "p,open"}:                           "",
+		{rules: "AllowAccounts=arts", queue: "p,p"}: "--set account=",
 	} {
-		d := slurm.Dialect()
-		l, err := d.States(c.run(t, d.Status(nil)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		st := l.Jobs["7_1"]
+		st := c.explained(t)
 		isAboutSize := st.Key != ""
 		advises := isAboutSize == (hinted == "") && strings.Contains(st.Hint, hinted)
 		if st.State != gat.Held || !advises {
 			t.Errorf("%+v: got %#v, want it held with the hint %q", c, st, hinted)
+		}
+	}
+}
+
+// A job with several partitions shows the reason of any of them, also while it only waits for its turn in another.
+func TestSeveralPartitions(t *testing.T) {
+	t.Parallel()
+	const forbidden = "Job's QOS not permitted to use this partition (p allows gpu not normal)"
+	for c, want := range map[cluster]gat.State{
+		{queue: "p,open", reason: "MaxMemPerLimit"}:                               gat.Queued,
+		{queue: "p,open", rules: "AllowGroups=adm"}:                               gat.Queued,
+		{queue: "p,open", rules: "AllowGroups=adm", reason: "PartitionNodeLimit"}: gat.Queued,
+		{queue: "p,open", rules: "AllowQos=gpu", reason: forbidden}:               gat.Queued,
+		{queue: "p,p", rules: "AllowQos=gpu", reason: forbidden}:                  gat.Held,
+		{queue: "p", reason: forbidden}:                                           gat.Held,
+		{queue: "p", reason: "MaxMemPerLimit"}:                                    gat.Held,
+		{queue: "p", reason: "None"}:                                              gat.Unknown,
+	} {
+		if st := c.explained(t); st.State != want {
+			t.Errorf("%+v: got %v, want %v", c, st, want)
+		}
+	}
+}
+
+// Sites limit the number of queries. A job that only waits needs one for each listing, whatever the user's other jobs do.
+func TestQueriesForAmbiguousReason(t *testing.T) {
+	t.Parallel()
+	skip.UnlessLinux(t, "the scripts use its tools")
+	f := batchtest.Scripted(t, slurm.Dialect(), local.Backend{})
+	f.Command(t, "sbatch", ":")
+	f.Command(t, "sacctmgr", ":")
+	f.Command(t, "scontrol", "echo PartitionName=p AllowGroups=no-such-group")
+	f.Command(t, "squeue", `case $* in
+		*%q) echo >>"$GAT_QUEUE/queries"; echo '8|PartitionConfig|p|physics|normal' ;;
+		*) printf '%s\n' 'JOBID|STATE|REASON|NAME' '7|PENDING|Priority|n' '8|PENDING|PartitionConfig|other' ;;
+		esac`)
+	f.Write(t, "queries", "")
+	l := f.Open(t)
+	defer l.Close()
+
+	for _, c := range []struct {
+		id      gat.JobID
+		queries int
+	}{{"7", 0}, {"8", 1}, {"8", 1}} {
+		_, err := l.(gat.Finder).Find(t.Context(), "n", time.Now()) // waits for a new listing
+		if err != nil {
+			t.Fatal(err)
+		}
+		all, err := l.Status(t.Context(), c.id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		queries, err := os.ReadFile(filepath.Join(f.Dir, "queries"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if isExplained := all[0].Hint != ""; len(queries) != c.queries || isExplained != (c.id == "8") {
+			t.Errorf("got %#v after %d queries, want %+v", all[0], len(queries), c)
 		}
 	}
 }

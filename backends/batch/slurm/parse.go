@@ -18,28 +18,10 @@ const listJobs = `squeue -a -r -t all -u "$(id -un)" -o '%i|%T|%r|%S|%j'`
 
 // statusText is shell code that lists the user's jobs. The heading proves that squeue produced a listing. squeue prints
 // times in the host's local time, so the code first prints the host's current time.
-const statusText = "date '+NOW %s %Y-%m-%dT%H:%M:%S'; unset SLURM_TIME_FORMAT\ngat_l=$(" + listJobs + `) || exit
-printf '%s\n' "$gat_l"
-`
+const statusText = "date '+NOW %s %Y-%m-%dT%H:%M:%S'; unset SLURM_TIME_FORMAT\n" + listJobs + " || exit\n"
 
-// explainText is the format of shell code that follows statusText, and prints what [explainForbidden] needs if a job
-// waits with the reason PartitionConfig. Its operand is access.sh.
-const explainText = `case $gat_l in
-*'|PENDING|` + partitionConfig + `|'*)
-echo '` + explainHeading + `'
-squeue -a -r -h -t PENDING -u "$(id -un)" -o '%%i|%%r|%%P|%%a|%%q' 2>/dev/null | grep -F '|` + partitionConfig + `|'
-%s;;
-esac
-:
-`
-
-// explainHeading separates the listing from the output of explainText.
-const explainHeading = "== waiting"
-
-// states parses the output of statusText and explainText.
+// states parses the output of statusText.
 func states(out string) (*batch.Listing, error) {
-	out, explanation, _ := strings.Cut(out, "\n"+explainHeading)
-
 	var l batch.Listing
 	columns := 0             // the number of fields in squeue's heading, or 0 before the heading
 	var offset time.Duration // converts the host's local time, parsed as UTC, to real time
@@ -76,7 +58,6 @@ func states(out string) (*batch.Listing, error) {
 	if columns == 0 {
 		return nil, errors.New("squeue printed no header line")
 	}
-	explainForbidden(&l, batch.Sections(explainHeading+explanation))
 	return &l, nil
 }
 

@@ -61,7 +61,7 @@ func Dialect() *batch.Dialect {
 		IDs:       ids,
 		Env:       env,
 		Spread:    func(*batch.Job) string { return spreadText },
-		Status:    func([]gat.JobID) string { return statusText + fmt.Sprintf(explainText, accessText) },
+		Status:    func([]gat.JobID) string { return statusText },
 		States:    states,
 		Account:   account,
 		Accounts:  accounts,
@@ -74,6 +74,7 @@ func Dialect() *batch.Dialect {
 		Facts:     facts,
 		Faults:    slices.Concat(limitFaults, faults),
 
+		Explaining:      &batch.Explaining{IsAmbiguous: isAmbiguous, Script: waitingText + accessText, Parse: explain},
 		ClusterVariable: "SLURM_CLUSTERS",
 		TimeRanges:      true,
 		RefusalHint:     refusalHint,

@@ -18,6 +18,7 @@ import (
 var foreignText = []string{
 	"backends/arc.create",                          // ARC has one status code for all rejected jobs
 	"backends/batch/sge.Dialect",                   // the letters of Grid Engine's job states
+	"backends/batch/slurm.isAmbiguous",             // the reasons of Slurm
 	"backends/ec2/sdk.classify",                    // Amazon's client library
 	"backends/k8s.exitStatus",                      // the reason codes of Kubernetes
 	"backends/k8s.podStatus",                       // the reason codes of Kubernetes
