@@ -104,11 +104,11 @@ func TestLimitsAndNewStates(t *testing.T) {
 }
 
 // squeue(1) describes REVOKED as the state of a job that another cluster of a federation has started. The reasons are in
-// job_limits_check of Slurm 26.05's job_mgr.c, and in reservation.c.
+// job_limits_check of Slurm 26.11's job_mgr.c, and in reservation.c.
 func TestRevokedAndRareReasons(t *testing.T) {
 	t.Parallel()
 	d := slurm.Dialect()
-	const listing = "JOBID|STATE|REASON|NAME\n67108865|REVOKED|None|n\n2|PENDING|MaxMemPerLimit|n\n3|PENDING|ReservationInvalid|n\n"
+	const listing = "JOBID|STATE|REASON|NAME\n67108865|REVOKED|None|n\n2|PENDING|MaxMemPerLimit|n\n3|PENDING|ReservationInvalid|n\n4|PENDING|PartitionCpuLimit|n\n"
 	l, err := d.States(listing)
 	if err != nil {
 		t.Fatal(err)
@@ -117,6 +117,7 @@ func TestRevokedAndRareReasons(t *testing.T) {
 		"67108865": {State: gat.Running, Exit: -1},
 		"2":        {State: gat.Held, Exit: -1, Reason: "MaxMemPerLimit", Key: "memory"},
 		"3":        {State: gat.Held, Exit: -1, Reason: "ReservationInvalid"},
+		"4":        {State: gat.Held, Exit: -1, Reason: "PartitionCpuLimit", Key: "cores"},
 	})
 	batchtest.GrowStatus(t, d, "squeue", listing)
 
