@@ -2,7 +2,8 @@
 echo '== version'
 sbatch --version
 echo '== limits'
-scontrol -a -o show partition 2>/dev/null
+gat_limits=$(scontrol -a -o show partition 2>/dev/null)
+printf '%s\n' "$gat_limits"
 echo '== config'
 gat_config=$(scontrol show config 2>/dev/null | grep -E '^(AccountingStorage(Enforce|Type)|ClusterName|MaxArraySize|SchedulerParameters|SelectType(Parameters)?)[ =]')
 echo "$gat_config"
@@ -19,9 +20,15 @@ gat_assoc() {
 echo '== accounts'
 gat_accounts=$(gat_assoc user="$gat_user" format=Account | sort -u | head -n 100)
 echo "$gat_accounts"
-if [ -n "$gat_accounts" ]; then
+# Sites limit queries, so ask only for what some partition restricts.
+gat_restricts() {
+	[ -n "$gat_accounts" ] && printf '%s\n' "$gat_limits" | tr ' ' '\n' | grep -E "^(Allow|Deny)$1=" | grep -q -v '=ALL$'
+}
+if gat_restricts Qos; then
 	echo '== qualities'
 	gat_assoc cluster="$gat_cluster" user="$gat_user" format=QOS | sort -u | head -n 1000
+fi
+if gat_restricts Accounts; then
 	# Each line is the path of one of the user's accounts, such as root/science/physics. Slurm has the field Lineage
 	# since 23.11. Older versions need the list of all accounts, which PrivateData=users hides.
 	echo '== lineage'

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
@@ -108,6 +109,15 @@ func TestUsablePartitions(t *testing.T) {
 		if q := f.Info.Queues[0]; q.Usable != want || (q.Why == "") != want {
 			t.Errorf("%+v: usable = %v (%s), want %v", c, q.Usable, q.Why, want)
 		}
+	}
+}
+
+// A run repeats the probe while its pilots wait, and each of these sections costs a query of Slurm's database.
+func TestProbeWithoutRestrictions(t *testing.T) {
+	t.Parallel()
+	s := batch.Sections(cluster{rules: "AllowAccounts=ALL AllowQos=ALL"}.run(t, slurm.Dialect().Probe))
+	if s["qualities"] != nil || s["lineage"] != nil {
+		t.Errorf("the probe asked for the QOS %q and the parents %q, which no partition needs", s["qualities"], s["lineage"])
 	}
 }
 
