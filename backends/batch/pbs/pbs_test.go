@@ -29,8 +29,9 @@ func TestFailureOnOtherNode(t *testing.T) {
 	t.Parallel()
 	for said, want := range map[string]int{
 		"": 5, // the fake runs the command
-		"pbsdsh: task 0x0000000A exit status 265": 137,
-		"error 15010 on spawn":                    117,
+		"pbsdsh: task 0x0000000A exit status 265":                                      137,
+		"pbsdsh: task 0x0000000A exit status 9\npbsdsh: task 0x0000000B exit status 2": 9,
+		"error 15010 on spawn": 117,
 	} {
 		f := fake(t)
 		if said != "" {

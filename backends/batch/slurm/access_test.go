@@ -24,6 +24,7 @@ type cluster struct {
 	rules    string // the settings of the partition p. The partition open has none.
 	private  bool   // PrivateData=users hides the accounts of others
 	queue    string // the partitions of the waiting job 7_1
+	qos      string // that job's QOS; normal by default
 	reason   string // that job's reason; PartitionConfig by default
 }
 
@@ -58,7 +59,7 @@ sacctmgr() {
 	*ParentName) ` + tree + ` ;;
 	esac
 }
-squeue() { echo "7_1|` + cmp.Or(c.reason, "PartitionConfig") + `|` + cmp.Or(c.queue, "p") + `|physics|normal"; }
+squeue() { echo "7_1|` + cmp.Or(c.reason, "PartitionConfig") + `|` + cmp.Or(c.queue, "p") + `|physics|` + cmp.Or(c.qos, "normal") + `"; }
 `
 	out, err := exec.Command("/bin/sh", "-c", commands+text).Output()
 	if err != nil {
@@ -94,6 +95,7 @@ func TestUsablePartitions(t *testing.T) {
 		{rules: "DenyAccounts=science", version: "22.05.8"}:                 true,
 		{rules: "DenyAccounts=physics", version: "23.02.8", private: true}:  false,
 		{rules: "AllowAccounts=physics DenyAccounts=science"}:               true,
+		{rules: "AllowQos=Low"}:                                             true,
 		{rules: "AllowGroups=adm,lab AllowQos=gpu,low"}:                     true,
 		{rules: "AllowGroups=adm"}:                                          false,
 		{rules: "AllowQos=gpu"}:                                             false,
@@ -131,6 +133,7 @@ func TestCauseOfPartitionConfig(t *testing.T) {
 		{rules: "AllowQos=low"}:                     "--qos=",
 		{rules: "AllowGroups=adm"}:                  "--set queue=",
 		{rules: "AllowAccounts=science"}:            "",
+		{rules: "AllowQos=low", qos: "(null)"}:      "",
 		{queue: "p,open"}:                           "",
 		{rules: "AllowAccounts=arts", queue: "p,p"}: "--set account=",
 	} {
@@ -173,16 +176,25 @@ func TestQueriesForAmbiguousReason(t *testing.T) {
 	f.Command(t, "scontrol", "echo PartitionName=p AllowGroups=no-such-group")
 	f.Command(t, "squeue", `case $* in
 		*%q) echo >>"$GAT_QUEUE/queries"; echo '8|PartitionConfig|p|physics|normal' ;;
-		*) printf '%s\n' 'JOBID|STATE|REASON|NAME' '7|PENDING|Priority|n' '8|PENDING|PartitionConfig|other' ;;
+		*) printf '%s\n' 'JOBID|STATE|REASON|NAME' '7|PENDING|Priority|n' "8|$(cat "$GAT_QUEUE/state")|other" ;;
 		esac`)
 	f.Write(t, "queries", "")
 	l := f.Open(t)
 	defer l.Close()
 
 	for _, c := range []struct {
-		id      gat.JobID
-		queries int
-	}{{"7", 0}, {"8", 1}, {"8", 1}} {
+		id          gat.JobID
+		state       string // of job 8
+		queries     int
+		isExplained bool
+	}{
+		{"7", "PENDING|PartitionConfig", 0, false},
+		{"8", "PENDING|PartitionConfig", 1, true},
+		{"8", "PENDING|PartitionConfig", 1, true},
+		{"8", "PENDING|JobHeldAdmin", 1, false},
+		{"8", "RUNNING|PartitionConfig", 1, false},
+	} {
+		f.Write(t, "state", c.state)
 		_, err := l.(gat.Finder).Find(t.Context(), "n", time.Now()) // waits for a new listing
 		if err != nil {
 			t.Fatal(err)
@@ -195,7 +207,8 @@ func TestQueriesForAmbiguousReason(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if isExplained := all[0].Hint != ""; len(queries) != c.queries || isExplained != (c.id == "8") {
+		isExplained := all[0].Hint != ""
+		if len(queries) != c.queries || isExplained != c.isExplained {
 			t.Errorf("got %#v after %d queries, want %+v", all[0], len(queries), c)
 		}
 	}
