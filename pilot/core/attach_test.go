@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // attach returns a launcher that takes over a job from a killed one. It has links to the hub and the pilot of the
@@ -177,6 +178,29 @@ func TestManagerSpecMarksSuccessors(t *testing.T) {
 		spec := job.ManagerSpec(&wire.Appointment{Tasks: 1, Place: place}, pilotA.ID)
 		if got := spec.Sweep.SucceedsHub; got != want {
 			t.Errorf("the manager at place %d succeeds a hub: %t, want %t", place, got, want)
+		}
+	}
+}
+
+// A hub's answer stands for the reports of its site only if it names no work. Otherwise those reports are still to come.
+func TestOnlyIdleHubAnswersForItsSite(t *testing.T) {
+	some := wire.TaskSetOf([]wire.Range{{First: 0, Count: 1}})
+	for name, tt := range map[string]struct {
+		from    wire.Peer
+		answer  wire.SiteTasks
+		awaited bool
+	}{
+		"idle hub":         {hubH, wire.SiteTasks{Share: some}, false},
+		"hub with tasks":   {hubH, wire.SiteTasks{Tasks: some}, true},
+		"hub with results": {hubH, wire.SiteTasks{Finished: some}, true},
+		"pilot":            {pilotA, wire.SiteTasks{}, true},
+	} {
+		l := attach(t, job.Spec{Want: 2, Program: sweepProgram, Sweep: &sweep.Spec{Tasks: 3, Earlier: []string{hubH.Site}}})
+		tt.answer.Job = jobID("J")
+		l.receive(tt.from, &tt.answer)
+
+		if got := len(l.Dispatcher(jobID("J")).Takeover.Unheard()) > 0; got != tt.awaited {
+			t.Errorf("%s: the launcher still waits for the site: %t, want %t", name, got, tt.awaited)
 		}
 	}
 }

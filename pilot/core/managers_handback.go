@@ -82,8 +82,10 @@ func (js *jobs) receiveSiteTasks(now mono.Instant, from wire.NodeID, site string
 		sweep.WithholdAt(now, site, m.Tasks.Ranges())
 		sweep.Place(now, m.Share.Ranges())
 
-		// No pilot will report from a site whose pilots are all queued. See TestQueuedSiteConfirms.
-		if len(m.Tasks) == 0 && len(m.Finished) == 0 {
+		// No pilot will report from a site whose pilots are all queued. See TestQueuedSiteConfirms. A hub that this
+		// launcher has appointed may have replaced a dead one, whose pilots it does not know. See TestNewHubDoesNotConfirm.
+		isIdle := len(m.Tasks) == 0 && len(m.Finished) == 0
+		if isIdle && !p.appointer.appointed(js.overlay.Describe(from)) {
 			sweep.Dispatcher().Takeover.SiteAnswers(now, site)
 		}
 	}

@@ -574,6 +574,29 @@ func TestQueuedSiteConfirms(t *testing.T) {
 	})
 }
 
+// The hub that attach has started knows of no tasks, while a silent pilot of the dead hub runs one.
+func TestNewHubDoesNotConfirm(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		run := w.Start(world.Job{Tasks: 2, Takes: 6 * time.Minute})
+		run.AwaitStarts(1)
+		run.AwaitReady(das)
+		w.Sleep(10 * time.Second)
+
+		run.Launcher().Kill()
+		go das.Nodes[0].Disconnect(3 * time.Minute)
+		w.Sleep(time.Second)
+		das.AwaitHub().Kill()
+		w.Sleep(10 * time.Second)
+		w.Require(run.Attach(), "the run cannot be taken over")
+		w.Sleep(2 * time.Minute)
+
+		reply, err := run.Cancel(control.CancelRequest{Selector: []string{"1"}})
+		w.Require(err == nil && slices.Equal(reply.Unaware, []string{"das"}), "got %+v, %v; want a warning about das", reply, err)
+		run.Wait()
+	})
+}
+
 // The next launcher finishes a move that its predecessor has begun.
 func TestAttachAfterMove(t *testing.T) {
 	runLong(t, func(w *world.World) {
