@@ -70,6 +70,10 @@ type world struct {
 	asleep   chan struct{} // see [world.sleep]; nil while the launcher is awake
 	grown    wire.Grown    // the report of every hub
 
+	node      provision.Node
+	links     provision.Links
+	needsHubs bool
+
 	listenErr  error  // why no hub can listen
 	pilotCores uint32 // the cores that each pilot offers; 0 means 1
 
@@ -107,6 +111,8 @@ func newWorld(t *testing.T) *world {
 		wanted:   true,
 		workload: provision.Workload{Jobs: 1},
 		changed:  make(chan struct{}),
+		node:     node{},
+		links:    links{},
 	}
 	must(t, os.WriteFile(w.binary.Path, []byte("pilot"), 0o600))
 	state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
@@ -165,9 +171,9 @@ func (w *world) start(list ...*sites.Site) {
 	w.p = provision.New(ctx, w.cfg, provision.Deps{
 		Demand:       demand{w},
 		Observer:     observer{},
-		Node:         node{},
+		Node:         w.node,
 		Signer:       signer{w},
-		Links:        links{},
+		Links:        w.links,
 		Hubs:         hubs{w},
 		Binaries:     binaries{w.binary},
 		Rerouted:     func(wire.NodeID) {},
@@ -478,7 +484,10 @@ type demand struct{ *world }
 
 func (demand) Over() bool { return false }
 
-func (demand) NeedsHubs(string) bool { return false }
+func (d demand) NeedsHubs(string) (needed bool) {
+	d.locked(func() { needed = d.needsHubs })
+	return needed
+}
 
 // Unpaid takes over a minute while pilots are wanted. A cloud site's clock does not follow the bubble's, but
 // after such a pause the site asks its provider for the time.
