@@ -549,7 +549,11 @@ func TestAttachDeliversToCleanSite(t *testing.T) {
 		w.Require(len(sweep.Leftovers(lab)) == 0, "lab still has %v", sweep.Leftovers(lab))
 
 		w.Sleep(3 * minute)
+		earlier := len(world.Events[record.SiteChanged](sweep))
 		sweep.Fetch()
+		for _, e := range world.Events[record.SiteChanged](sweep)[earlier:] {
+			w.Require(e.Site != lab.Name || e.Wanted == 0, "lab gets pilots, although it needs only a hub: %+v", e)
+		}
 		w.Require(sweep.Starts() == 2, "%d starts, want 2", sweep.Starts())
 		requireClean(w, sweep, solo)
 		requireClean(w, sweep, lab)
