@@ -18,7 +18,7 @@ func TestResultOfLongLine(t *testing.T) {
 			if err := os.WriteFile(path, output, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if got, want := attempt.Result(path, attempt.OutputEnd(path)), tasks.LastLine(output); got != want {
+			if got, want := attempt.Result(path, attempt.OutputEnds(filepath.Dir(path)).Stdout), tasks.LastLine(output); got != want {
 				t.Errorf("%d bytes after %d: got %.30q, want %.30q", length, len(before), got, want)
 			}
 		}
