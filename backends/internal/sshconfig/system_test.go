@@ -11,7 +11,7 @@ func TestWindowsPath(t *testing.T) {
 	for path, want := range map[string]string{
 		`C:\Users\me/.ssh/known_hosts`:        `C:\Users\me/.ssh/known_hosts`,
 		`\\.\pipe\openssh-ssh-agent`:          `\\.\pipe\openssh-ssh-agent`,
-		`\.\pipe\other`:                       `\\.\pipe\other`,
+		`\.\pipe\agent2`:                      `\\.\pipe\agent2`,
 		`~/.ssh/id_rsa`:                       `~/.ssh/id_rsa`,
 		`__PROGRAMDATA__\ssh/ssh_known_hosts`: `D:\Data\ssh/ssh_known_hosts`,
 		`/etc/ssh/ssh_known_hosts`:            `D:\Data\ssh\ssh_known_hosts`,
