@@ -158,6 +158,11 @@ runs() {
 	z 7 run --table samples.csv sh work.sh {sample} {size}
 	keep
 
+	kind typed
+	printf 'sample; size\ngood; 0,5\nbad; 2\n' >samples.csv
+	z 7 run --as-data --table samples.csv sh work.sh {sample} {size}
+	keep
+
 	kind packed
 	z 7 run --pack-logs --grid a=good,bad sh work.sh {a}
 	keep
