@@ -72,7 +72,8 @@ func (list List) HasFallbackFor(program string) bool {
 	isJava := program == "java" || program == "javac"
 	return slices.ContainsFunc(list.Fallbacks(), func(l *Layer) bool {
 		isInstalled := slices.ContainsFunc(l.Needs.Installed, func(p wire.Installed) bool { return p.Name == program })
-		return (isJava && l.Needs.Java > 0) || isInstalled || slices.Contains(l.Needs.Apptainer, program)
+		isRuntime := isJava && l.Needs.Java > 0
+		return isRuntime || isInstalled || slices.Contains(l.Needs.Apptainer, program)
 	})
 }
 

@@ -360,7 +360,8 @@ func (w *walker) file(path, at string, d fs.DirEntry, mode sendMode) error {
 	// See TestPlacedFilesAreSent.
 	isResult := isPlaced || mode == sendResults
 	isLoaded := w.isOfJavaBuild(at) && (w.files.withJars || w.files.commonAbove(at) != "") // as if the classes were in a jar
-	isExempt := isResult || isNamed || isLoaded || w.files.all || w.files.needed[at]       // the last have a limit of their own
+	isRequested := isNamed || w.files.all || w.files.needed[at]                            // the last have a limit of their own
+	isExempt := isResult || isLoaded || isRequested
 	return w.found.tally.file(at, info, isExempt)
 }
 

@@ -62,7 +62,8 @@ func (r *Reading) lines(data []byte, param string, omitted *omissions) (values [
 		isValid := utf8.ValidString(value)
 		position := 0
 		isEarlier := false
-		isOdd := value != line || hasHash || !isValid || hadReturns
+		isCleaned := value != line || hadReturns
+		isOdd := isCleaned || hasHash || !isValid
 		if isOdd {
 			position, isEarlier = earlier.find(line)
 		}

@@ -154,7 +154,9 @@ func (s *sheet) readRows() error {
 		total = s.totalError(&r)
 		isRepeat := s.repeatsHeader(&r)
 		hasSpaces := slices.ContainsFunc(r.cells[:len(s.names)], func(c cell) bool { return c.raw != c.value })
-		isOdd := doubt != nil || total != nil || isRepeat || hasSpaces || s.hasOddEnds
+		isDoubtful := doubt != nil || total != nil
+		isCleaned := isRepeat || hasSpaces || s.hasOddEnds
+		isOdd := isDoubtful || isCleaned
 		switch {
 		case isOdd && s.addEarlier(&r, isRepeat):
 			total = nil
@@ -207,7 +209,8 @@ func (s *sheet) nextRow(cells []cell) row {
 		return first
 	}
 
-	mayBeRows := (areRows && !s.isProse(&r)) || (s.isDittoRow(r.text) && s.isDittoRow(r.last))
+	areDittoRows := s.isDittoRow(r.text) && s.isDittoRow(r.last)
+	mayBeRows := areDittoRows || (areRows && !s.isProse(&r))
 	isDoubtful := mayBeRows && len(s.names) > 1 && !s.isEarlier(&r)
 	if isDoubtful && s.doubt == nil {
 		err := fmt.Errorf("the quotes in lines %d and %d make one cell of text that looks like several rows", first.line, last.line)
