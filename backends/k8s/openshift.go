@@ -12,7 +12,7 @@ import (
 // OpenShift demands a user ID from the range of the namespace, and assigns one to a pod that has none. Other clusters
 // would use the image's user, which is usually root. A login therefore omits the ID only after OpenShift's refusal.
 
-// A submission is what is needed to create a job again.
+// A submission holds the parameters from which a job can be created again.
 type submission struct {
 	spec   gat.JobSpec
 	script string

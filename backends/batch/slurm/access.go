@@ -45,7 +45,7 @@ func parseAccess(s map[string][]string) access {
 	return a
 }
 
-// A refusal says for whom a partition is, and what the user can do. The zero value means that the partition admits the job.
+// A refusal is the reason why a partition forbids a job, with a hint. The zero value means that the partition admits the job.
 type refusal struct{ why, hint string }
 
 // check returns the partition's refusal of a job that may have any of the given accounts and QOS. An empty list means

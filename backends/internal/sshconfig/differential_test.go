@@ -157,7 +157,8 @@ func TestReadingMatchesOpenSSH(t *testing.T) {
 	}
 }
 
-// ssh -G leaves the tokens in IdentityFile and ProxyJump, but expands those in ControlPath. That shows what they mean.
+// ssh -G leaves the tokens in IdentityFile and ProxyJump, but expands those in ControlPath. The test therefore
+// takes the expected values from ControlPath.
 func TestTokensMatchOpenSSH(t *testing.T) {
 	t.Parallel()
 	program := installedSSH(t)

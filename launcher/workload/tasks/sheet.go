@@ -25,7 +25,7 @@ type sheet struct {
 
 	params  []Param
 	omitted omissions
-	doubt   error // about the first row that may not mean what it says
+	doubt   error // describes the first ambiguous row; nil if there is none
 }
 
 // readSheet returns a parameter for each column of a CSV or TSV file.

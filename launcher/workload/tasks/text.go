@@ -62,7 +62,7 @@ func decode(data []byte) (string, error) {
 		return "", fmt.Errorf("the file is not text, or is UTF-16 without a byte order mark: line %d has a NUL byte", lineAt(string(text), i))
 	}
 
-	// The decoder of UTF-16 replaces what it cannot read.
+	// The UTF-16 decoder turns invalid input into U+FFFD, and returns no error.
 	const replacement = string(utf8.RuneError)
 	if bytes.Contains(text, []byte(replacement)) && !bytes.Contains(data, []byte(replacement)) {
 		return "", errors.New("the file is damaged UTF-16")
